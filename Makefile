@@ -36,6 +36,14 @@ up: cli ## Start a seed cluster and create the sample cluster (MACHINES=kvm|cont
 down: cli ## Delete all clusters and everything that `make up` started (FORCE=1: without the operator)
 	@$(SEEDBED) --instance $(INSTANCE) down $(if $(FORCE),--force)
 
+.PHONY: stop
+stop: cli ## Stop the seed cluster and all machines, and keep their data
+	@$(SEEDBED) --instance $(INSTANCE) stop
+
+.PHONY: start
+start: cli ## Start them again, after `make stop` or a reboot
+	@$(SEEDBED) --instance $(INSTANCE) start
+
 .PHONY: shell
 shell: cli ## Open a shell in which kubectl, virsh and curl reach all clusters
 	@$(SEEDBED) --instance $(INSTANCE) shell

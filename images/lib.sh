@@ -36,7 +36,7 @@ usual_time() {
   case $1 in
     go-kubernetes-*) printf '5 to 15 min' ;;
     go-coredns-* | go-containerd-* | guest-base-*) printf '1 to 4 min' ;;
-    addons) printf '5 to 15 min' ;;
+    addons | flannel) printf '5 to 15 min' ;;
     *) printf 'less than 2 min' ;;
   esac
 }
@@ -228,3 +228,32 @@ build_entry() (
   sync --file-system "$entry_work/entry"
   mv -T "$entry_work/entry" "$final"
 )
+
+# use_own_go_settings: makes the results of Go independent of the user's environment.
+use_own_go_settings() {
+  export GOOS=linux GOARCH=amd64 GOAMD64=v1 CGO_ENABLED=0 GOWORK=off GOFLAGS=-mod=mod GOEXPERIMENT=
+  [ "$(go env GOSUMDB)" != off ] || fail "Go's checksum database is disabled (GOSUMDB=off), but it has to verify modules: unset GOSUMDB"
+}
+
+# compile BIN COMMAND@VERSION... [./FOLDER...]: compiles commands with the Go module in the current folder, which build_state observes.
+compile() {
+  local bin=$1
+  shift
+  go get "$@" 2>log || { cat log >&2; fail "cannot download the Go modules: see the output above"; }
+  go list -deps "${@%@*}" 2>log >packages || { cat log >&2; fail "cannot load the packages: see the output above"; }
+  : >log
+  wc -l <packages >total
+  go build -v -buildvcs=false -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' -o "$bin/" "${@%@*}" 2>log ||
+    { grep ' ' log >&2; fail "go build failed: see the output above"; }
+}
+
+# source_of MODULE VERSION PATH: prints a path in a module.
+source_of() { printf '%s/%s\n' "$(go mod download -json "$1@$2" | jq -r .Dir)" "$3"; }
+
+# archive REFERENCE ARGUMENT...: builds an image in the cache entry $entry; see oci-archive.
+archive() {
+  local reference=$1 name=${1##*/} digest
+  shift
+  digest=$("$images_dir/oci-archive" "$entry/images/${name%%:*}.tar" "$reference" "$@")
+  printf '%s %s\n' "$reference" "$digest" >>"$entry/images.txt"
+}

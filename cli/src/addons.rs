@@ -40,7 +40,10 @@ pub(crate) fn ensure_installed(
     let contexts = kubeconfig::refresh(&seed.instance, &seed.settings, ContextSelection::Keep)?;
     let kubectl = seed.kubectl();
     let clusters = kubectl.json("list the clusters", &["get", "devclusters", "--all-namespaces"])?;
-    let has_addons = |cluster: &&Value| cluster["spec"]["addons"].is_array();
+    let has_addons = |cluster: &&Value| {
+        let network = cluster["spec"]["cni"]["type"].as_str().unwrap_or_default();
+        cluster["spec"]["addons"].is_array() || !["Bridge", "None"].contains(&network)
+    };
     for cluster in clusters["items"].as_array().into_iter().flatten().filter(has_addons) {
         let Key { namespace, name, .. } = key_of(cluster);
         let context = format!("{namespace}-{name}");

@@ -21,6 +21,12 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Start a seed and create the sample cluster. Skips steps that are already done.
     Up(UpArgs),
+    /// Stop the instance and cut the power of its machines. All data is kept.
+    Stop,
+    /// Start the instance and its clusters again, after `stop` or a reboot of this machine.
+    ///
+    /// If systemd runs this machine, the service `seedbed-NAME` does this at each boot.
+    Start,
     /// Delete the clusters and remove the instance from this machine.
     Down(DownArgs),
     /// Open a shell in which kubectl, virsh and curl reach the seed and all clusters.
@@ -33,18 +39,54 @@ pub(crate) enum Command {
     },
     /// Show the processes and clusters of the instance.
     Status,
+    /// List objects in the clusters that nothing acts on, such as an Ingress without a controller.
+    Check(CheckArgs),
     /// Allow an upgrade with `approval: Manual` to pass its point of no return.
     ///
     /// Sets `spec.approved` of the `ClusterUpgrade`. If the operator created the upgrade because `spec.version` of
     /// a `DevCluster` changed, the command changes nothing and shows the field of the `DevCluster` to set. That
     /// object can be in a Git repository, from which Argo CD would revert the change.
     Approve(ApproveArgs),
+    /// Halt, kill, suspend or isolate nodes, and bring them back.
+    #[command(subcommand)]
+    Node(NodeCommand),
     /// Use images that are not in a public registry.
     #[command(subcommand)]
     Image(ImageCommand),
+    /// Trust the certificates of the clusters' ingresses, so that browsers open their sites.
+    Trust(TrustArgs),
     /// Run the instance's supervisor. `up` starts it.
     #[command(hide = true)]
     Supervise,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
+pub(crate) enum NodeCommand {
+    /// Shut a node down. It stays off until you start it.
+    Halt(NodeArgs),
+    /// Start a halted node, or resume a suspended one.
+    Start(NodeArgs),
+    /// Cut the power of a node. The operator starts it again.
+    Kill(NodeArgs),
+    /// Shut a node down and start it again.
+    Reboot(NodeArgs),
+    /// Suspend a node. It keeps its memory.
+    Suspend(NodeArgs),
+    /// Resume a suspended node, or start a halted one.
+    Resume(NodeArgs),
+    /// Disconnect a node from its network. It keeps running.
+    Isolate(NodeArgs),
+    /// Connect an isolated node again.
+    Rejoin(NodeArgs),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Args)]
+pub(crate) struct NodeArgs {
+    /// Name of the node, which is also the name of its `DevMachine`.
+    pub(crate) name: String,
+    /// Namespace of the `DevMachine`.
+    #[arg(long, short, default_value = "default")]
+    pub(crate) namespace: String,
 }
 
 #[derive(Debug, Subcommand)]
@@ -102,6 +144,25 @@ pub(crate) struct ApproveArgs {
     /// Namespace of the `ClusterUpgrade`.
     #[arg(long, short, default_value = "default")]
     pub(crate) namespace: String,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CheckArgs {
+    /// Name of the `DevCluster`. Default: all clusters.
+    pub(crate) name: Option<String>,
+    /// Namespace of the `DevCluster`.
+    #[arg(long, short, default_value = "default")]
+    pub(crate) namespace: String,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TrustArgs {
+    /// Stop trusting them.
+    #[arg(long)]
+    pub(crate) undo: bool,
+    /// Do not ask before the change.
+    #[arg(long, short)]
+    pub(crate) yes: bool,
 }
 
 #[derive(Debug, Args)]

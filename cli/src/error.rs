@@ -36,6 +36,12 @@ pub(crate) enum Error {
     Stalled { object: String, reason: String, message: String },
     #[error("ClusterUpgrade {upgrade} was not approved: {reason}")]
     NotApproved { upgrade: String, reason: String },
+    #[error("found no node {node}, expected {expected}")]
+    UnknownNode { node: String, expected: String },
+    #[error(
+        "node {node} is {state}: start it first with `kubectl seedbed node start {name} --namespace {namespace}`"
+    )]
+    NodeIsDown { node: String, name: String, namespace: String, state: String },
     #[error("the cluster was not ready within {minutes} min:\n{last}\nRun `make up` again to continue waiting, or see the operator's log {}", log.display())]
     NotReady { minutes: u64, last: String, log: PathBuf },
 }

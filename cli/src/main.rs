@@ -3,17 +3,20 @@
 mod addons;
 mod approve;
 mod args;
+mod check;
 mod checkout;
 mod console;
 mod down;
 mod error;
 mod image;
+mod node;
 mod prepare;
 mod privileges;
 mod progress;
 mod sample;
 mod shell;
 mod status;
+mod trust;
 mod up;
 
 use std::{env, process::ExitCode};
@@ -54,12 +57,17 @@ fn run(cli: &Cli, console: &mut Console) -> Result<ExitCode, Error> {
     let instance = instance(cli.instance.as_deref())?;
     match &cli.command {
         Command::Up(args) => up::up(&instance, args, console)?,
+        Command::Start => instance.start(console)?,
+        Command::Stop => instance.stop(console)?,
         Command::Down(args) => down::down(&instance, args, console)?,
         Command::Shell => return shell::shell(&instance, console),
         Command::Run { command } => return shell::run(&instance, command),
+        Command::Check(args) => return check::check(&instance, args, console),
         Command::Status => return status::status(&instance, console),
         Command::Approve(args) => approve::approve(&instance, args, console)?,
+        Command::Node(command) => node::node(&instance, command, console)?,
         Command::Image(ImageCommand::Load { image }) => image::load(&instance, image, console)?,
+        Command::Trust(args) => trust::trust(&instance, args, console)?,
         Command::Supervise => seedbed_seed::supervise(&instance)?,
     }
     Ok(ExitCode::SUCCESS)

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use seedbed_seed::{
-    LocalCluster, Outcome, ProgressReporter,
+    LocalCluster, Outcome, ProgressReporter, dns,
     kubeconfig::{self, ContextSelection},
 };
 
@@ -38,6 +38,7 @@ pub(crate) fn ensure_ready(
     let select = if was_ready { ContextSelection::SetIfNew } else { ContextSelection::Set };
     let current = context.as_deref().map_or(ContextSelection::Keep, select);
     kubeconfig::refresh(&seed.instance, &seed.settings, current)?;
+    dns::publish_clusters(&seed.instance, &seed.settings)?;
     let names: Vec<_> = keys.iter().map(Key::for_kubectl).collect();
     console.finish("ready", &Outcome::new(!was_ready, names.join(", ")));
     Ok(created || !was_ready)

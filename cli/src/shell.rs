@@ -8,7 +8,7 @@ use std::{
 };
 
 use seedbed_seed::{
-    Instance,
+    Instance, dns,
     kubeconfig::{self, ContextSelection},
 };
 
@@ -52,8 +52,10 @@ fn prepare(instance: &Instance, program: &str) -> Result<Command, Error> {
         });
     }
     kubeconfig::refresh(instance, &settings, ContextSelection::Keep)?;
+    dns::publish_clusters(instance, &settings)?;
     let mut command = instance.command(&settings, program);
     command.envs(instance.environment(&settings)).env("PATH", search_path(instance));
+    command.envs(instance.ca_environment(&settings)?);
     Ok(command)
 }
 

@@ -24,7 +24,7 @@ pub(crate) fn status(instance: &Instance, console: &mut Console) -> Result<ExitC
         console.print(&format!("process     {name} ({pid}), log {}", instance.log(name).display()));
     }
     if !processes.iter().any(|(name, _)| name == "kube-apiserver") {
-        console.print("process     the seed does not run; run `make up` to start it");
+        console.print("process     the seed does not run; run `kubectl seedbed start` to start it");
         return Ok(ExitCode::FAILURE);
     }
     kubeconfig::refresh(instance, &settings, ContextSelection::Keep)?;

@@ -69,6 +69,7 @@ pub(crate) fn up(instance: &Instance, options: &UpArgs, console: &mut Console) -
         simulator,
         operator,
         operator_log_filter: env::var("RUST_LOG").ok(),
+        start_at_boot: true,
     };
     let seed = instance.up(&up_options, console)?;
     let mut changed = seed.changed;
@@ -91,7 +92,7 @@ pub(crate) fn up(instance: &Instance, options: &UpArgs, console: &mut Console) -
     if !(options.no_sample || options.no_addons) {
         console.print("");
         console.print(
-            "You can use the cluster now. Its add-ons follow: addresses for LoadBalancers, and volumes.",
+            "You can use the cluster now. Its add-ons follow: addresses for LoadBalancers, volumes, metrics, and Ingresses by name.",
         );
         addons::ensure_installed(&seed, &checkout, options.timeout, console)?;
     }

@@ -1,8 +1,8 @@
 -- Argo CD health of DevCluster, NodePool, ClusterUpgrade, DevMachine, HypervisorHost and KubernetesRelease:
 --   Progressing  the status is missing or belongs to an older generation, or the operator works on the object
 --   Healthy      the condition Ready (of a ClusterUpgrade: Succeeded) is True, or the ClusterUpgrade was cancelled
---   Suspended    a user chose this state, and only a user ends it: the cluster is paused, the upgrade waits for its approval, or the upgrade
---                of the cluster was cancelled
+--   Suspended    a user chose this state, and only a user ends it: the cluster is paused, a machine is halted, suspended or isolated, the
+--                upgrade waits for its approval, or the upgrade of the cluster was cancelled
 --   Degraded     the condition Stalled is True (as in kstatus), or the object is no longer Ready, or its state is unknown
 -- health_test.lua tests each state.
 local hs = {status = "Progressing", message = "the operator has not reconciled this object yet"}
@@ -34,7 +34,8 @@ if cause.message ~= nil and cause.message ~= "" then
 else
   hs.message = cause.reason
 end
-local suspended = cause.reason == "Paused" or cause.reason == "WaitingForApproval" or cause.reason == "UpgradeCancelled"
+local reasons = {Paused = true, Halted = true, Suspended = true, Isolated = true, WaitingForApproval = true, UpgradeCancelled = true}
+local suspended = reasons[cause.reason] == true
 if cause.reason == "PreflightFailed" then
   -- The upgrade starts when the cluster is no longer paused, unless there are other errors.
   suspended = true

@@ -55,6 +55,7 @@ local cases = {
   {"unreachable cluster", object("DevCluster", "Unknown", "ChildClusterUnreachable"), "Degraded"},
   {"invalid cluster", object("DevCluster", "Stalled", "InvalidPatch"), "Degraded"},
   {"paused cluster", object("DevCluster", "Degraded", "Paused"), "Suspended"},
+  {"cluster with a halted machine", object("DevCluster", "Degraded", "Halted"), "Suspended"},
   {"cluster during its upgrade", drifting("Reconciling", "UpgradeInProgress"), "Progressing"},
   {"cluster after a failed upgrade", drifting("Stalled", "UpgradeFailed"), "Degraded"},
   {"cluster without an upgrade path", drifting("Stalled", "NoUpgradePath"), "Degraded"},
@@ -65,7 +66,9 @@ local cases = {
   {"pool", object("NodePool", "Ready", "AsExpected"), "Healthy"},
   {"pool without a cluster", object("NodePool", "Stalled", "ClusterNotFound"), "Degraded"},
   {"pool of a paused cluster", object("NodePool", "Degraded", "Paused"), "Suspended"},
+  {"pool with a suspended machine", object("NodePool", "Degraded", "Suspended"), "Suspended"},
 
+  {"isolated machine", object("DevMachine", "Degraded", "Isolated"), "Suspended"},
   {"booting machine", object("DevMachine", "Progressing", "WaitingForGuest"), "Progressing"},
   {"machine", object("DevMachine", "Ready", "AsExpected"), "Healthy"},
   {"machine that is no longer a Ready node", object("DevMachine", "Degraded", "NodeNotReady"), "Degraded"},

@@ -1,5 +1,5 @@
-# docs/troubleshooting.md describes how to fix the cause of each alert. What a user wanted causes no alert: paused clusters and cancelled
-# upgrades. alerts_test.yaml tests the rules.
+# docs/troubleshooting.md describes how to fix the cause of each alert. What a user wanted causes no alert: paused clusters, halted,
+# suspended or isolated machines, and cancelled upgrades. alerts_test.yaml tests the rules.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -21,7 +21,7 @@ spec:
         - alert: SeedbedClusterNotReady
           expr: |
             max by (namespace, name) (seedbed_devcluster_status_condition{type="ControlPlaneInitialized", status="True"}) == 1
-            and max by (namespace, name) (seedbed_devcluster_status_condition{type="Ready", status="True", reason!="Paused"}) == 0
+            and max by (namespace, name) (seedbed_devcluster_status_condition{type="Ready", status="True", reason!~"Paused|Halted|Suspended|Isolated"}) == 0
             unless max by (namespace, name) (seedbed_devcluster_status_condition{type="Stalled", status="True"}) == 1
           for: 30m
           labels: {severity: warning}
@@ -41,7 +41,7 @@ spec:
           expr: |
             max by (namespace, name, cluster) (seedbed_nodepool_status_replicas_ready < seedbed_nodepool_spec_replicas)
             unless on (namespace, cluster)
-            label_replace(seedbed_devcluster_status_condition{type="Ready", reason="Paused"}, "cluster", "$1", "name", "(.+)")
+            label_replace(seedbed_devcluster_status_condition{type="Ready", reason=~"Paused|Halted|Suspended|Isolated"}, "cluster", "$1", "name", "(.+)")
           for: 30m
           labels: {severity: warning}
           annotations:

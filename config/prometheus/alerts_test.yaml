@@ -28,6 +28,12 @@ tests:
       - {series: 'seedbed_nodepool_status_replicas_ready{namespace="a", name="paused-workers", cluster="paused"}', values: 2x60}
       - {series: 'seedbed_clusterupgrade_status_condition{namespace="a", name="paused-next", cluster="paused", type="Stalled", status="True", reason="PreflightFailed"}', values: 1x60}
 
+      # A user halted a worker.
+      - {series: 'seedbed_devcluster_status_condition{namespace="a", name="rehearsal", type="ControlPlaneInitialized", status="True", reason="Initialized"}', values: 1x60}
+      - {series: 'seedbed_devcluster_status_condition{namespace="a", name="rehearsal", type="Ready", status="True", reason="Halted"}', values: 0x60}
+      - {series: 'seedbed_nodepool_spec_replicas{namespace="a", name="rehearsal-workers", cluster="rehearsal"}', values: 3x60}
+      - {series: 'seedbed_nodepool_status_replicas_ready{namespace="a", name="rehearsal-workers", cluster="rehearsal"}', values: 2x60}
+
       # The upgrade failed. Another namespace has a paused cluster with the same name.
       - {series: 'seedbed_devcluster_status_condition{namespace="a", name="failed", type="Stalled", status="True", reason="UpgradeFailed"}', values: 1x60}
       - {series: 'seedbed_devcluster_status_condition{namespace="a", name="failed", type="VersionDrift", status="True", reason="UpgradeFailed"}', values: 1x60}

@@ -10,6 +10,8 @@ spec:
   addons:
     - name: metallb                   # addresses for Services of type LoadBalancer
     - name: local-path-provisioner    # volumes on the nodes' disks
+    - name: metrics-server            # kubectl top, and autoscalers
+    - name: traefik                   # Ingresses: https://NAME.demo.default.seedbed.test
 ---
 apiVersion: seedbed.dev/v1alpha1
 kind: NodePool

@@ -126,6 +126,43 @@ spec:
                         3221225472
                       rule: >-
                         string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
+                  extraDisks:
+                    description: |-
+                      Additional disks for the data of workloads. They are empty at first, and the host only stores what the
+                      guest writes. A rollback of an upgrade does not revert them.
+                    items:
+                      description: A raw disk, without partitions or a file system.
+                      properties:
+                        name:
+                          description: >-
+                            The name of the disk. The block device on the node is
+                            `/dev/disk/by-id/virtio-<name>`.
+                          maxLength: 20
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                          x-kubernetes-validations:
+                          - message: "names that start with seedbed are reserved: upgrades attach disks with such names"
+                            rule: "!self.startsWith('seedbed')"
+                        size:
+                          description: The size of the disk, as a quantity such as `10Gi`.
+                          maxLength: 20
+                          x-kubernetes-int-or-string: true
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be a quantity greater than 0 and at most 1Pi, such as 3Gi, 1.5Gi, 3G or
+                              3221225472
+                            rule: >-
+                              string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
+                      required:
+                      - name
+                      - size
+                      type: object
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
                   memory:
                     description: The amount of memory, as a quantity such as `3Gi`.
                     maxLength: 20
@@ -141,6 +178,15 @@ spec:
                 - disk
                 - memory
                 type: object
+              network:
+                default: Connected
+                description: |-
+                  Whether the machine is connected to the network of its cluster. Only users change this field. Defaults to
+                  `Connected`.
+                enum:
+                - Connected
+                - Isolated
+                type: string
               poolRef:
                 description: The `NodePool` of the machine. Absent for the control plane.
                 nullable: true
@@ -153,6 +199,14 @@ spec:
                 required:
                 - name
                 type: object
+              powerState:
+                default: Running
+                description: Whether the machine runs. Only users change this field. Defaults to `Running`.
+                enum:
+                - Running
+                - Halted
+                - Suspended
+                type: string
               releaseRef:
                 description: |-
                   The `KubernetesRelease` from which the machine is created. Absent if no release had its version at
@@ -382,6 +436,13 @@ spec:
                 description: "The provider ID of the node: `seedbed://<host>/<UUID of the virtual machine>`."
                 nullable: true
                 type: string
+              shutdownStartedAt:
+                description: >-
+                  When the operator asked the guest to shut down. Absent unless the guest is
+                  shutting down.
+                format: date-time
+                nullable: true
+                type: string
               type:
                 description: "The type of the machine: `kvm`, `qemu` (emulated), `lxc` (a container) or `simulated`."
                 nullable: true
@@ -394,8 +455,15 @@ spec:
         x-kubernetes-validations:
         - message: "a DevMachine's name has no dots and at most 63 characters: it is the host name of the guest"
           rule: "!self.metadata.name.contains('.') && size(self.metadata.name) <= 63"
-        - message: "the spec of a DevMachine cannot be changed: change its NodePool or DevCluster"
-          rule: self.spec == oldSelf.spec
+        - message: "only powerState and network in the spec of a DevMachine can be changed: for the other fields, change its NodePool or DevCluster"
+          rule: >-
+            self.spec.clusterRef == oldSelf.spec.clusterRef && self.spec.hostRef ==
+            oldSelf.spec.hostRef && self.spec.role == oldSelf.spec.role && self.spec.version ==
+            oldSelf.spec.version && self.spec.machine == oldSelf.spec.machine &&
+            self.spec.templateHash == oldSelf.spec.templateHash && has(self.spec.poolRef) ==
+            has(oldSelf.spec.poolRef) && (!has(self.spec.poolRef) || self.spec.poolRef ==
+            oldSelf.spec.poolRef) && has(self.spec.releaseRef) == has(oldSelf.spec.releaseRef) &&
+            (!has(self.spec.releaseRef) || self.spec.releaseRef == oldSelf.spec.releaseRef)
     served: true
     storage: true
     subresources:

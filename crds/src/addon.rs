@@ -10,12 +10,14 @@ use crate::upgrade_checks::preserve_unknown_fields;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = ("has(self.chart) || self.name in ['local-path-provisioner', 'metallb']", "name must be local-path-provisioner or metallb; for another chart, set chart to its URL"),
+    validation = ("has(self.chart) || self.name in ['kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']", "name must be kube-network-policies, local-path-provisioner, metallb, metrics-server or traefik; for another chart, set chart to its URL"),
     validation = ("!has(self.version) || has(self.chart)", "version needs chart: the charts that have only a name have one version")
 )]
 pub struct Addon {
     /// The name of the Helm release. Without `chart`, it selects one of the charts that Seedbed provides:
-    /// `local-path-provisioner` for volumes on the nodes' disks, or `metallb` for Services of type `LoadBalancer`.
+    /// `kube-network-policies` to enforce NetworkPolicies with `cni.type: Bridge`, `local-path-provisioner` for volumes on
+    /// the nodes' disks, `metallb` for Services of type `LoadBalancer`, `metrics-server` for `kubectl top` and autoscalers, or
+    /// `traefik` for Ingresses and Gateway routes, which needs a provider of load balancers.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
     /// The URL of any other chart, such as `oci://registry.example/charts/web` or

@@ -105,7 +105,8 @@ pub enum OnFailureAfterCommit {
     /// The failed step is retried, and the upgrade is reported as stalled.
     #[default]
     Stall,
-    /// The snapshot from before the upgrade is restored. All writes to the cluster's API since then are lost.
+    /// The snapshot from before the upgrade is restored. All writes to the cluster's API since then are lost. With several
+    /// control planes, this works like `Stall`.
     RestoreSnapshot,
 }
 
@@ -120,11 +121,13 @@ open_enum! {
         Release,
         /// The cluster is Ready.
         ClusterReady,
+        /// The cluster's add-ons are installed, and their pods are Ready.
+        AddonsReady,
         /// The cluster is not paused.
         Paused,
         /// No machine of the cluster is being created, replaced or deleted.
         OtherOperation,
-        /// Every machine has a Ready node.
+        /// Every machine has a Ready node, and no machine is halted, suspended or isolated.
         NodesReady,
         /// No node reports memory, disk or PID pressure.
         NodePressure,

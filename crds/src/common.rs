@@ -51,6 +51,23 @@ pub struct MachineResources {
     /// The size of the root disk, as a quantity such as `20Gi`. The guest image grows to this size at the
     /// first boot. The host only stores what the guest writes.
     pub disk: Quantity,
+    /// Additional disks for the data of workloads. They are empty at first, and the host only stores what the
+    /// guest writes. A rollback of an upgrade does not revert them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    pub extra_disks: Vec<ExtraDisk>,
+}
+
+/// A raw disk, without partitions or a file system.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ExtraDisk {
+    /// The name of the disk. The block device on the node is `/dev/disk/by-id/virtio-<name>`.
+    #[x_kube(validation = ("!self.startsWith('seedbed')", "names that start with seedbed are reserved: upgrades attach disks with such names"))]
+    #[schemars(length(min = 1, max = 20), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
+    pub name: String,
+    /// The size of the disk, as a quantity such as `10Gi`.
+    pub size: Quantity,
 }
 
 /// What a taint does to pods that do not tolerate it.

@@ -63,9 +63,11 @@ conditions! {
     NETWORK_POLICY_ENFORCED = "NetworkPolicyEnforced" on ["DevCluster"],
     /// Every machine has its own kernel, as in production.
     KERNEL_ISOLATED = "KernelIsolated" on ["DevCluster"],
-    /// All add-ons are installed.
+    /// All add-ons are installed, and their pods are Ready.
     ADDONS_READY = "AddonsReady" on ["DevCluster"],
-    /// The virtual machine exists and is running.
+    /// Something acts on every object in the cluster. `False` if, for example, an Ingress has no controller.
+    WORKLOADS_SUPPORTED = "WorkloadsSupported" on ["DevCluster"],
+    /// The machine exists, is running and is connected to its network.
     INFRASTRUCTURE_READY = "InfrastructureReady" on ["DevMachine"],
     /// kubeadm succeeded on the machine.
     BOOTSTRAPPED = "Bootstrapped" on ["DevMachine"],
@@ -167,6 +169,14 @@ reasons! {
     Running => "Nothing to do.",
     /// The virtual machine is not running.
     NotRunning => "Wait. The operator starts the machine again. If that fails, the message says why.",
+    /// The guest is shutting down, because a user halts or restarts the machine.
+    ShuttingDown => "Wait. If the guest takes longer than two minutes, the operator cuts its power.",
+    /// A user halted the machine.
+    Halted => "To start the machine, set spec.powerState of the DevMachine to Running.",
+    /// A user suspended the machine.
+    Suspended => "To resume the machine, set spec.powerState of the DevMachine to Running.",
+    /// A user disconnected the machine from its network.
+    Isolated => "To reconnect the machine, set spec.network of the DevMachine to Connected.",
     /// The guest agent does not respond yet.
     WaitingForGuest => "Wait for the guest to boot. If it takes long, check its console with virsh console.",
     /// The machine waits until the control plane accepts new nodes.
@@ -189,6 +199,10 @@ reasons! {
     ChildClusterUnreachable => "Check that the control plane machine is running. In the meantime, the operator deletes and replaces nothing.",
     /// The control plane is not initialized yet.
     NotInitialized => "Wait. The DevMachine of the control plane shows the progress.",
+    /// The number of control planes differs from the spec.
+    ScalingControlPlane => "Wait. Control planes are added and removed one at a time, and only while all others are Ready.",
+    /// etcd does not respond, or would lose its quorum without the machine.
+    EtcdUnavailable => "Start the control plane machines that the message names. If their data is lost, delete the DevCluster and create it again.",
     /// A Secret with keys of an initialized cluster does not exist or is unreadable.
     ClusterKeysMissing => "Restore the Secret from a backup or from the control plane machine, or delete the DevCluster and create it again.",
     /// The control plane is initialized.
@@ -205,18 +219,24 @@ reasons! {
     DNSAvailable => "Nothing to do.",
     /// Cluster DNS is not available.
     DNSUnavailable => "Check the Deployment coredns in the child cluster. It needs a node that accepts its pods.",
-    /// The Bridge plugin does not enforce network policies.
-    BridgeDoesNotEnforce => "If you need network policies, use cni.type None and install a plugin that enforces them.",
-    /// `NetworkPolicy` objects exist, but the Bridge plugin does not enforce them.
-    NetworkPoliciesNotEnforced => "If you need the network policies that the message names, use cni.type None and install a plugin that enforces them.",
+    /// The pod network, `Bridge` or `Flannel`, does not enforce network policies.
+    BridgeDoesNotEnforce => "If you need network policies, add `kube-network-policies` to `spec.addons`, or create a cluster with another `cni.type`.",
+    /// `NetworkPolicy` objects exist, but the pod network, `Bridge` or `Flannel`, does not enforce them.
+    NetworkPoliciesNotEnforced => "If you need the network policies that the message names, add `kube-network-policies` to `spec.addons`, or create a cluster with another `cni.type`.",
+    /// The pod network enforces network policies.
+    PluginEnforces => "Nothing to do.",
+    /// The cluster has objects that nothing acts on.
+    WorkloadsNotSupported => "Follow the advice that the message has for each object. `kubectl seedbed check` lists all of them at once.",
     /// The user installed the CNI plugin, so it is unknown whether it enforces network policies.
     UserManagedCNI => "Read the documentation of the plugin that you installed.",
     /// The machines are virtual machines, each with its own kernel.
     VirtualMachines => "Nothing to do.",
     /// The machines are containers that share the host's kernel.
     SharedKernel => "Nothing to do for trials and CI. Use a HypervisorHost with domainType kvm to test kernel modules, kernel parameters or kernel failures, or to isolate tenants.",
-    /// All add-ons are installed, and their pods were Ready.
+    /// All add-ons are installed, and their pods are Ready.
     AddonsInstalled => "Nothing to do.",
+    /// Pods of an installed add-on are not Ready.
+    AddonNotReady => "Check the pods of the workload that the message names, in the child cluster.",
     /// Add-ons are being installed, updated or removed.
     InstallingAddons => "Wait. If it takes long, read the log of the Job that the message names.",
     /// Helm failed to install or remove an add-on.

@@ -6,15 +6,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use crate::common::{KubeadmPatch, LocalReference, MachineResources, NodeFile, NodeTaint, TimingProfile};
 use crate::containerd::Containerd;
 use crate::labels::node_labels;
-use crate::{Addon, Approval, cidr};
+use crate::upgrade_checks::preserve_unknown_fields;
+use crate::{Addon, Approval, MachineHealthCheck, cidr};
 
 /// A Kubernetes cluster whose nodes are virtual machines: its version, host, control plane and network.
 ///
-/// Once the control plane is initialized, its host, size, network, CNI plugin, API server and kubeadm
+/// Once the control plane is initialized, its host, machine size, network, CNI plugin, API server and kubeadm
 /// settings are immutable.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[kube(
@@ -26,6 +28,7 @@ use crate::{Addon, Approval, cidr};
     derive = "PartialEq",
     shortname = "dc",
     category = "seedbed",
+    scale(spec_replicas_path = ".spec.controlPlane.replicas", status_replicas_path = ".status.controlPlaneReplicas"),
     doc = "A Kubernetes cluster whose nodes are virtual machines on a HypervisorHost.",
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status", description = "Whether the cluster is in the desired state."),
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "One word for the state, for display only."),
@@ -33,20 +36,24 @@ use crate::{Addon, Approval, cidr};
     printcolumn(name = "Nodes", type_ = "string", json_path = ".status.nodesSummary", description = "The number of Ready nodes and of desired nodes."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Host", type_ = "string", json_path = ".spec.hostRef.name", priority = 1, description = "The host of the machines."),
-    printcolumn(name = "Endpoint", type_ = "string", json_path = ".status.endpoint", priority = 1, description = "The URL of the API server."),
+    printcolumn(name = "Endpoint", type_ = "string", json_path = ".status.controlPlaneEndpoint", priority = 1, description = "Address and port of the API server."),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
     printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
     validation = Rule::new("size(self.metadata.name) <= 40").message("a DevCluster's name has at most 40 characters: the names of its machines contain it"),
     validation = Rule::new("!self.metadata.name.contains('.')").message("a DevCluster's name has no dots: the names of its machines contain it"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef").message("spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"),
-    validation = Rule::new(format!("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || {}", same_control_plane())).message("spec.controlPlane cannot be changed once the control plane is initialized: its one machine holds the cluster's data"),
+    validation = Rule::new(format!("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || {}", same_control_plane())).message("of spec.controlPlane, only replicas can be changed once the control plane is initialized: its machines hold the cluster's data"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.network == oldSelf.spec.network").message("spec.network cannot be changed once the control plane is initialized"),
-    validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.cni == oldSelf.spec.cni").message("spec.cni cannot be changed once the control plane is initialized"),
+    validation = Rule::new("has(self.spec.controlPlaneEndpoint) == has(oldSelf.spec.controlPlaneEndpoint) && (!has(self.spec.controlPlaneEndpoint) || self.spec.controlPlaneEndpoint == oldSelf.spec.controlPlaneEndpoint)").message("spec.controlPlaneEndpoint cannot be changed: certificates, kubeconfigs and nodes contain it"),
+    validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.cni.type == oldSelf.spec.cni.type").message("spec.cni.type cannot be changed once the control plane is initialized"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.apiServer) == has(oldSelf.spec.apiServer) && (!has(self.spec.apiServer) || self.spec.apiServer == oldSelf.spec.apiServer)").message("spec.apiServer cannot be changed once the control plane is initialized"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.kubeadm) == has(oldSelf.spec.kubeadm) && (!has(self.spec.kubeadm) || self.spec.kubeadm == oldSelf.spec.kubeadm)").message("spec.kubeadm cannot be changed once the control plane is initialized: put changes for workers into their NodePool's spec.kubeadm")
 )]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("!has(self.network.nodeCIDR) || !cidr(self.network.nodeCIDR).containsCIDR(self.network.podCIDR) && !cidr(self.network.podCIDR).containsCIDR(self.network.nodeCIDR)", "network.nodeCIDR and network.podCIDR overlap"))]
+#[x_kube(
+    validation = ("!has(self.network.nodeCIDR) || !cidr(self.network.nodeCIDR).containsCIDR(self.network.podCIDR) && !cidr(self.network.podCIDR).containsCIDR(self.network.nodeCIDR)", "network.nodeCIDR and network.podCIDR overlap"),
+    validation = ("!(self.cni.type in ['Flannel', 'Cilium', 'Calico']) || !has(self.addons) || !self.addons.exists(a, a.name == self.cni.type.lowerAscii())", "addons contains the pod network that cni.type installs: remove it from addons, or set cni.type to None")
+)]
 pub struct DevClusterSpec {
     /// The Kubernetes version, such as `v1.35.4`. A `KubernetesRelease` with this version must exist. Setting
     /// a newer version upgrades the cluster.
@@ -62,6 +69,13 @@ pub struct DevClusterSpec {
     pub host_ref: LocalReference,
     /// The machines of the control plane.
     pub control_plane: ControlPlane,
+    /// The DNS name or IPv4 address at which nodes and users reach the API server, without a port (which is 6443). If unset,
+    /// this is the second address of the node CIDR, which moves to another control plane if its machine fails. A name leads
+    /// there: the DNS server of the cluster's network has a record for it, and others need one. An address has to be that of a
+    /// load balancer that forwards connections there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "endpoint_host")]
+    pub control_plane_endpoint: Option<String>,
     /// The address ranges and the DNS domain.
     #[serde(default)]
     pub network: Network,
@@ -99,6 +113,9 @@ pub struct DevClusterSpec {
     /// SSH access to the nodes. A change replaces the workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ssh: Option<Ssh>,
+    /// Replaces machines whose nodes fail. If unset, they stay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine_health_check: Option<MachineHealthCheck>,
     /// If true, the operator changes nothing in this cluster, but still updates its status.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
@@ -123,7 +140,8 @@ fn default_upgrade_history_limit() -> i32 {
 /// Returns a CEL expression that is true if `spec.controlPlane` is unchanged. It compares each field, because
 /// a different notation of the same size is not a change.
 fn same_control_plane() -> String {
-    let fields = ["replicas", "nodeLabels", "nodeTaints", "machine.cpus", "machine.memory", "machine.disk"];
+    let fields =
+        ["nodeLabels", "nodeTaints", "machine.cpus", "machine.memory", "machine.disk", "machine.extraDisks"];
     let rules = fields.map(|field| {
         let [new, old] = ["self", "oldSelf"].map(|object| format!("{object}.spec.controlPlane.{field}"));
         match field {
@@ -131,6 +149,12 @@ fn same_control_plane() -> String {
                 format!("has({new}) == has({old}) && (!has({new}) || {new} == {old})")
             }
             "machine.memory" | "machine.disk" => crate::quantity::equal(&new, &old),
+            "machine.extraDisks" => {
+                let same_size = crate::quantity::equal("a.size", "b.size");
+                format!(
+                    "has({new}) == has({old}) && (!has({new}) || size({new}) == size({old}) && {new}.all(a, {old}.exists(b, a.name == b.name && {same_size})))"
+                )
+            }
             _ => format!("{new} == {old}"),
         }
     });
@@ -141,13 +165,14 @@ fn same_control_plane() -> String {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = ("self.replicas == 1", "controlPlane.replicas must be 1: more than one control plane is not supported by this release of the operator"),
+    validation = ("self.replicas in [1, 3, 5]", "controlPlane.replicas must be 1, 3 or 5: etcd needs a majority, and an even number tolerates no more failures"),
     validation = ("self.machine.cpus >= 2", "controlPlane.machine.cpus must be at least 2: kubeadm refuses less"),
     validation = crate::quantity::at_least("self.machine.memory", "1700Mi", "controlPlane.machine.memory must be at least 1700Mi: kubeadm refuses less"),
     validation = crate::quantity::at_least("self.machine.disk", "8Gi", "controlPlane.machine.disk must be at least 8Gi: the guest image alone takes 6Gi")
 )]
 pub struct ControlPlane {
-    /// The number of machines. Only 1 is supported. Defaults to 1.
+    /// The number of machines: 1, 3 or 5. It can be changed at any time. With 3, the cluster survives the failure of one
+    /// machine, and with 5 of two. Defaults to 1.
     #[serde(default = "one")]
     pub replicas: i32,
     /// The size of each machine.
@@ -235,22 +260,35 @@ fn default_dns_domain() -> String {
 }
 
 /// The pod network of a cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = ("!has(self.values) || self.type in ['Flannel', 'Cilium', 'Calico']", "values has no effect, because Bridge and None have no Helm chart: remove it, or use cni.type Flannel, Cilium or Calico"))]
 pub struct Cni {
     /// The CNI plugin. Defaults to `Bridge`.
     #[serde(rename = "type", default)]
     pub type_: CniType,
+    /// The values of the Helm chart of `Flannel`, `Cilium` or `Calico`. They override what Seedbed sets, such as the pod CIDR.
+    /// A change updates the pod network.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    #[schemars(schema_with = "preserve_unknown_fields")]
+    pub values: Map<String, Value>,
 }
 
 /// The CNI plugin that Seedbed installs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum CniType {
-    /// A bridge on each node, with routes between the nodes. It does not enforce network policies.
+    /// A bridge on each node, with routes between the nodes. It enforces network policies only with the add-on `kube-network-policies`.
     #[default]
     Bridge,
     /// No plugin. Nodes are not Ready until you install one.
     None,
+    /// Flannel, which encapsulates the traffic between nodes in VXLAN. It enforces network policies only with the add-on
+    /// `kube-network-policies`.
+    Flannel,
+    /// Cilium, from its official Helm chart. It enforces network policies.
+    Cilium,
+    /// Calico, from the official Helm chart of its operator. It enforces network policies.
+    Calico,
 }
 
 /// Settings of the API server.
@@ -276,6 +314,18 @@ fn cert_sans(_: &mut SchemaGenerator) -> Schema {
                 "message": "must be a DNS name in lower case or an IP address, without a port, such as api.example.com, *.example.com or 192.0.2.7"
             }]
         }
+    })
+}
+
+/// Returns the schema of the API server's name or address.
+fn endpoint_host(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "string",
+        "maxLength": 253,
+        "x-kubernetes-validations": [{
+            "rule": "isIP(self) ? ip(self).family() == 4 : self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*[.][a-z]([-a-z0-9]*[a-z0-9])?$')",
+            "message": "must be a DNS name with a domain in lower case or an IPv4 address, without a port, such as api.example.com or 192.0.2.7"
+        }]
     })
 }
 
@@ -350,9 +400,13 @@ pub struct DevClusterStatus {
     /// The Kubernetes version that the API server reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The URL of the API server.
+    /// Address and port of the API server, such as `10.64.0.2:6443`. The address moves to another control plane if its machine
+    /// fails. It is replaced by `spec.controlPlaneEndpoint`, if that is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub endpoint: Option<String>,
+    pub control_plane_endpoint: Option<String>,
+    /// The number of control plane machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub control_plane_replicas: Option<i32>,
     /// The machines of the control plane.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub control_planes: Vec<ControlPlaneStatus>,
@@ -409,6 +463,13 @@ pub struct NetworkStatus {
     pub node_cidr: String,
     /// The DNS domain of the machines. Their names resolve in the cluster's network.
     pub dns_domain: String,
+    /// The address of the cluster's ingress controller. The add-on `traefik` uses it. For another controller, set it in
+    /// its Service of type `LoadBalancer`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ingress_address: Option<String>,
+    /// The DNS domain in which every name resolves to `ingressAddress`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ingress_domain: Option<String>,
 }
 
 #[cfg(test)]
@@ -418,13 +479,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_field_of_the_control_plane_is_compared() {
+    fn every_immutable_field_of_the_control_plane_is_compared() {
         let crd = serde_json::to_value(DevCluster::crd()).unwrap();
         let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
         let control_plane = &schema["properties"]["spec"]["properties"]["controlPlane"]["properties"];
         let rule = same_control_plane();
         for (prefix, fields) in [("", control_plane), ("machine.", &control_plane["machine"]["properties"])] {
-            for field in fields.as_object().unwrap().keys().filter(|field| *field != "machine") {
+            for field in fields.as_object().unwrap().keys() {
+                // The fields of the machine are compared one by one, and the number of machines can change.
+                if ["machine", "replicas"].contains(&field.as_str()) {
+                    continue;
+                }
                 let compared = format!("oldSelf.spec.controlPlane.{prefix}{field}");
                 assert!(rule.contains(&compared), "{compared} can be changed: {rule}");
             }

@@ -8,6 +8,13 @@ use serde::{Deserialize, Serialize};
 use crate::common::{LocalReference, MachineResources};
 use crate::open_enum::open_enum;
 
+/// The rule that all fields of the spec stay the same, except for those that only users write.
+const SPEC_IS_FIXED: &str = "self.spec.clusterRef == oldSelf.spec.clusterRef && self.spec.hostRef == oldSelf.spec.hostRef \
+    && self.spec.role == oldSelf.spec.role && self.spec.version == oldSelf.spec.version \
+    && self.spec.machine == oldSelf.spec.machine && self.spec.templateHash == oldSelf.spec.templateHash \
+    && has(self.spec.poolRef) == has(oldSelf.spec.poolRef) && (!has(self.spec.poolRef) || self.spec.poolRef == oldSelf.spec.poolRef) \
+    && has(self.spec.releaseRef) == has(oldSelf.spec.releaseRef) && (!has(self.spec.releaseRef) || self.spec.releaseRef == oldSelf.spec.releaseRef)";
+
 /// One virtual machine of a cluster. The operator creates it. If you delete it, the operator replaces it.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[kube(
@@ -34,7 +41,7 @@ use crate::open_enum::open_enum;
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
     printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
     validation = Rule::new("!self.metadata.name.contains('.') && size(self.metadata.name) <= 63").message("a DevMachine's name has no dots and at most 63 characters: it is the host name of the guest"),
-    validation = Rule::new("self.spec == oldSelf.spec").message("the spec of a DevMachine cannot be changed: change its NodePool or DevCluster")
+    validation = Rule::new(SPEC_IS_FIXED).message("only powerState and network in the spec of a DevMachine can be changed: for the other fields, change its NodePool or DevCluster")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DevMachineSpec {
@@ -59,6 +66,36 @@ pub struct DevMachineSpec {
     /// A hash of all settings that cannot change while the machine exists.
     #[schemars(length(min = 1, max = 64))]
     pub template_hash: String,
+    /// Whether the machine runs. Only users change this field. Defaults to `Running`.
+    #[serde(default)]
+    pub power_state: DesiredPowerState,
+    /// Whether the machine is connected to the network of its cluster. Only users change this field. Defaults to
+    /// `Connected`.
+    #[serde(default)]
+    pub network: NetworkConnection,
+}
+
+/// The power state in which a user wants a machine to be.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub enum DesiredPowerState {
+    /// The machine runs. The operator starts a machine that is off, and resumes one that is suspended.
+    #[default]
+    Running,
+    /// The machine is off. The operator shuts the guest down. If that takes longer than two minutes, it cuts the
+    /// power.
+    Halted,
+    /// The guest is suspended and keeps its memory. A machine that is off stays off.
+    Suspended,
+}
+
+/// Whether a machine is connected to the network of its cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub enum NetworkConnection {
+    /// The machine is connected.
+    #[default]
+    Connected,
+    /// The host disconnects the machine, which keeps running.
+    Isolated,
 }
 
 /// The role of a machine in its cluster.
@@ -107,6 +144,9 @@ pub struct DevMachineStatus {
     /// Information that the node reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeInfo>,
+    /// When the operator asked the guest to shut down. Absent unless the guest is shutting down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shutdown_started_at: Option<Time>,
     /// When the drain of the node started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain_started_at: Option<Time>,
@@ -218,4 +258,19 @@ pub struct NodeInfo {
     /// The memory that pods can use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allocatable_memory: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A new field can otherwise be changed without an effect.
+    #[test]
+    fn only_fields_of_users_can_be_changed() {
+        let schema = schemars::schema_for!(DevMachineSpec);
+        for field in schema.get("properties").and_then(|fields| fields.as_object()).unwrap().keys() {
+            let is_fixed = SPEC_IS_FIXED.contains(&format!("self.spec.{field} == oldSelf.spec.{field}"));
+            assert_eq!(is_fixed, !["powerState", "network"].contains(&field.as_str()), "{field}");
+        }
+    }
 }

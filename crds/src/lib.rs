@@ -12,6 +12,7 @@ pub mod conditions;
 mod containerd;
 mod dev_cluster;
 mod dev_machine;
+mod health_check;
 mod hypervisor_host;
 mod kubernetes_release;
 mod labels;
@@ -27,8 +28,8 @@ pub use cluster_upgrade::{
     UpgradeStepState, UpgradeTarget, UpgradeTargetKind, default_soak,
 };
 pub use common::{
-    GROUP, KubeadmDocument, KubeadmPatch, KubeadmPatchType, LocalReference, MachineResources, NodeFile,
-    NodeTaint, SecretKeyReference, TaintEffect, TimingProfile, VERSION,
+    ExtraDisk, GROUP, KubeadmDocument, KubeadmPatch, KubeadmPatchType, LocalReference, MachineResources,
+    NodeFile, NodeTaint, SecretKeyReference, TaintEffect, TimingProfile, VERSION,
 };
 pub use containerd::{Containerd, HttpProxy, RegistryMirror, TrustedCa};
 pub use dev_cluster::{
@@ -36,9 +37,10 @@ pub use dev_cluster::{
     DevClusterStatus, KubeadmSettings, Network, NetworkStatus, Ssh, UpgradePolicy,
 };
 pub use dev_machine::{
-    BootstrapPhase, BootstrapStatus, DevMachine, DevMachineSpec, DevMachineStatus, MachineAddress,
-    MachineAddressType, MachineRole, NodeInfo, PowerState,
+    BootstrapPhase, BootstrapStatus, DesiredPowerState, DevMachine, DevMachineSpec, DevMachineStatus,
+    MachineAddress, MachineAddressType, MachineRole, NetworkConnection, NodeInfo, PowerState,
 };
+pub use health_check::MachineHealthCheck;
 pub use hypervisor_host::{
     DomainType, HostResources, HypervisorHost, HypervisorHostSpec, HypervisorHostStatus, LibvirtHost,
     LocalRegistryHosting, OrphanPolicy, OrphanedResource, SimulatedDurations, SimulatedHost,
@@ -83,10 +85,11 @@ pub fn documented_crds() -> Vec<CustomResourceDefinition> {
 
 /// Lists whose entries have a key, with its fields. Server-side apply merges the lists by these keys, and the
 /// API server rejects duplicates, of which only one would have an effect.
-const KEYED_LISTS: [(&str, &[&str]); 9] = [
+const KEYED_LISTS: [(&str, &[&str]); 10] = [
     ("checks", &["name"]),
     ("conditions", &["type"]),
     ("controlPlanes", &["name"]),
+    ("extraDisks", &["name"]),
     ("files", &["path"]),
     ("findings", &["check", "object"]),
     ("nodeTaints", &["key", "effect"]),

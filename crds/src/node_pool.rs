@@ -149,7 +149,7 @@ pub enum IntOrPercent {
 }
 
 impl IntOrPercent {
-    fn one() -> Self {
+    pub(crate) fn one() -> Self {
         Self::Int(1)
     }
 

@@ -10,10 +10,9 @@ use std::{
 use serde_json::Value;
 
 use crate::{
-    cgroups, containers,
+    boot, cgroups,
     control_plane::READY_TIMEOUT,
     error::{Error, Result},
-    inbound,
     instance::{Instance, LibvirtMode, Settings},
     kubectl::{CLUSTERS, Kubectl},
     libvirt, libvirt_cleanup,
@@ -48,11 +47,11 @@ impl Instance {
             self.report_missing(progress);
             return Ok(());
         }
-        let lock =
-            self.lock(|| progress.update("lock", "waiting for another command that changes this instance"))?;
+        let lock = self.lock_and_report(progress)?;
         let existed = self.dir().exists();
         // Without settings there is nothing to stop: `up` was interrupted before it started anything.
         if let Some(settings) = self.settings()? {
+            self.check_called_from_outside()?;
             self.tear_down(&settings, options, progress)?;
         }
         self.remove_dir()?;
@@ -82,19 +81,21 @@ impl Instance {
             delete_clusters(self, settings, options.timeout, progress)?;
         }
         self.check_retained_machines(settings, options.force, progress)?;
+        boot::disable(self)?;
         let stopped = SupervisorHandle::new(self).stop()?;
         let outcome = match stopped {
             0 => Outcome::Unchanged("none were running".to_owned()),
             _ => Outcome::Changed("stopped the operator, the seed and their supervisor".to_owned()),
         };
         progress.finish("processes", &outcome);
+        if self.distrust_ingress_ca()? {
+            let what = "this machine no longer trusts the certificate authority of the instance";
+            progress.finish("trust", &Outcome::Changed(what.to_owned()));
+        }
         match settings.mode {
             LibvirtMode::Namespace => {
-                inbound::disconnect(settings)?;
-                let namespaces = Namespaces::new(self);
-                let existed = namespaces.remove()?;
-                containers::kill_all(&self.dir())?;
-                let what = format!("network namespace {} and its processes", namespaces.net_name);
+                let existed = self.remove_namespaces(settings)?;
+                let what = format!("network namespace {} and its processes", Namespaces::new(self).net_name);
                 progress.finish("namespaces", &Outcome::new(existed, what));
             }
             LibvirtMode::System => {
@@ -121,8 +122,7 @@ impl Instance {
     /// Starts the seed again if it does not run, for example after a reboot: only the operator knows which
     /// machines to retain. Returns false if no cluster has machines.
     fn ensure_seed_runs(&self, settings: &Settings, progress: &mut dyn ProgressReporter) -> Result<bool> {
-        let supervisor = SupervisorHandle::new(self);
-        if supervisor.running()?.is_some() {
+        if SupervisorHandle::new(self).running()?.is_some() {
             return Ok(true);
         }
         // Simulated machines end with their simulator. Without etcd's data, there are no clusters.
@@ -130,11 +130,7 @@ impl Instance {
             return Ok(false);
         }
         progress.update("seed", "starting it again, so that the operator deletes the clusters");
-        if settings.mode == LibvirtMode::Namespace {
-            Namespaces::new(self).create()?;
-        }
-        supervisor.ensure(&self.bin_dir().join("kubectl-seedbed"))?;
-        libvirt::wait_until_ready(self, settings)?;
+        self.start_processes(settings)?;
         Ok(true)
     }
 

@@ -6,7 +6,7 @@
 use std::{net::Ipv4Addr, path::Path, process::Command};
 
 use crate::{
-    command,
+    command, dns,
     error::Result,
     instance::{Instance, Settings},
     namespace::Namespaces,
@@ -15,18 +15,16 @@ use crate::{
 /// The name of the interface inside the namespace.
 const INNER_INTERFACE: &str = "machine";
 
-/// The hook that libvirt runs after it started a network; see <https://libvirt.org/hooks.html>. libvirt's rules reject new
-/// connections to guests, so this one has to come first.
-pub(crate) const LIBVIRT_HOOK: &str = "#!/bin/sh
-# Accepts connections from this machine to the network that libvirt has just started.
-[ \"$2\" = started ] || exit 0
-[ \"$(iptables -w -S FORWARD 1)\" = '-A FORWARD -i machine -j ACCEPT' ] || iptables -w -I FORWARD -i machine -j ACCEPT
-";
-
 impl Settings {
     /// Returns the name of the interface on the machine.
     fn machine_interface(&self) -> String {
         format!("seedbed-{}", self.slot)
+    }
+
+    /// Returns the address of the interface inside the namespace.
+    pub(crate) fn inner_address(&self) -> Ipv4Addr {
+        let [_, inner] = self.link_addresses();
+        inner
     }
 
     /// Returns the addresses of the interfaces on the machine and inside the namespace. No real network has this range; see
@@ -52,7 +50,9 @@ pub(crate) fn connect(instance: &Instance, settings: &Settings) -> Result<()> {
     ip(&["-netns", &namespace, "route", "replace", "unreachable", &range])?;
     ip(&["address", "replace", &outer_network, "dev", &interface])?;
     ip(&["link", "set", &interface, "up"])?;
-    ip(&["route", "replace", &range, "via", &inner, "dev", &interface])
+    ip(&["route", "replace", &range, "via", &inner, "dev", &interface])?;
+    dns::route_names(&interface, &inner, &dns::zones());
+    Ok(())
 }
 
 /// Returns true if the interfaces exist.

@@ -14,6 +14,7 @@ use crate::{
     error::{Error, Result},
     files,
     machines::{MachineChoice, MachineType},
+    progress::ProgressReporter,
     slots::{SlotRegistry, first_port, second_octet},
 };
 
@@ -316,9 +317,14 @@ impl Instance {
         }
     }
 
-    /// Locks the instance against other runs of `up` and `down` until the result is dropped. Calls `on_wait`
-    /// if another run holds the lock.
-    pub(crate) fn lock(&self, mut on_wait: impl FnMut()) -> Result<File> {
+    /// Locks the instance against other commands that change it until the result is dropped. Reports if it has to wait for
+    /// one.
+    pub(crate) fn lock_and_report(&self, progress: &mut dyn ProgressReporter) -> Result<File> {
+        self.lock(|| progress.update("lock", "waiting for another command that changes this instance"))
+    }
+
+    /// Like [`Self::lock_and_report`], but calls `on_wait` if another command holds the lock.
+    fn lock(&self, mut on_wait: impl FnMut()) -> Result<File> {
         let dir = self.root.join(".locks");
         let path = dir.join(&self.name);
         loop {

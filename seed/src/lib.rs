@@ -9,20 +9,23 @@
 //! - etcd, kube-apiserver, kube-controller-manager, the operator, and a supervisor that restarts them,
 //! - ports and an address range.
 //!
-//! [`Instance::up`] creates what is missing, and [`Instance::down`] removes everything. Both can be
-//! interrupted at any point and run again.
+//! [`Instance::up`] creates what is missing, [`Instance::start`] starts it again after a reboot of the machine, and
+//! [`Instance::down`] removes everything. All can be interrupted at any point and run again.
 //!
 //! Processes are identified by pid files that contain the process's start time, never by their names.
 
+mod boot;
 mod cgroups;
 mod command;
 mod containers;
 mod control_plane;
 mod credentials;
+pub mod dns;
 mod down;
 mod error;
 mod files;
 mod inbound;
+mod ingress_ca;
 mod instance;
 pub mod kubeconfig;
 mod kubectl;
@@ -43,7 +46,9 @@ mod registry;
 mod registry_cache;
 mod simulator;
 mod slots;
+mod start;
 mod status;
+mod stop;
 mod supervisor;
 mod up;
 

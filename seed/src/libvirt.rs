@@ -11,9 +11,9 @@ use std::{
 };
 
 use crate::{
-    command,
+    command, dns,
     error::{Error, Result},
-    files, inbound,
+    files,
     instance::{Instance, LibvirtMode, Settings},
     supervisor::{Unit, revision_of},
 };
@@ -52,7 +52,7 @@ log_level = 3
 log_outputs = \"3:stderr\"
 ";
 
-/// The configuration of libvirt's network driver. The hook in [`inbound`] expects rules of iptables.
+/// The configuration of libvirt's network driver. [`dns::HOOK`] expects rules of iptables.
 const NETWORK_CONF: &str = "firewall_backend = \"iptables\"\n";
 
 /// Returns the mode to use by default: the machine's libvirt if it answers, else one for the instance.
@@ -78,7 +78,7 @@ pub(crate) fn unit(instance: &Instance) -> Result<Unit> {
     files::write(&network, NETWORK_CONF.as_bytes(), files::PUBLIC)?;
     let hook = dir.join("hooks/network");
     files::create_dir(&dir.join("hooks"))?;
-    files::write(&hook, inbound::LIBVIRT_HOOK.as_bytes(), files::EXECUTABLE)?;
+    files::write(&hook, dns::HOOK.as_bytes(), files::EXECUTABLE)?;
     let program = "/usr/sbin/libvirtd";
     let args = ["--config", "/etc/libvirt/libvirtd.conf", "--pid-file", "/run/libvirtd.pid"];
     Ok(Unit {

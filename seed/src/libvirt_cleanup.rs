@@ -35,6 +35,30 @@ pub(crate) fn domains_in_pool(instance: &Instance, settings: &Settings) -> Resul
     Ok(domains)
 }
 
+/// Stops all machines that belong to the instance. Returns true if any was running.
+pub(crate) fn stop_machines(instance: &Instance, settings: &Settings) -> Result<bool> {
+    let running = virsh_list(instance, settings, "list the running domains", &["list", "--name"])?;
+    let owned = domains_in_pool(instance, settings)?.owned;
+    let stopped: Vec<_> = owned.iter().filter(|domain| running.contains(domain)).collect();
+    for domain in &stopped {
+        stop_machine(instance, settings, domain)?;
+    }
+    Ok(!stopped.is_empty())
+}
+
+fn stop_machine(instance: &Instance, settings: &Settings, domain: &str) -> Result<()> {
+    if has_containers(settings) {
+        // With AppArmor, `destroy` alone would leave the processes of pods. This fails if process 1 has already ended.
+        let kill = ["send-process-signal", domain, "1", "kill"];
+        let _ = virsh(instance, settings, "kill a machine of this instance", &kill);
+    }
+    virsh(instance, settings, "stop a domain of this instance", &["destroy", domain]).map(drop)
+}
+
+fn has_containers(settings: &Settings) -> bool {
+    settings.libvirt_uri() == MachineType::Container.uri()
+}
+
 /// Removes domains, networks, volumes and the pool. Returns what was removed. The caller has to make sure that
 /// no retained domain uses the pool.
 pub(crate) fn remove(instance: &Instance, settings: &Settings) -> Result<Vec<String>> {
@@ -45,18 +69,11 @@ pub(crate) fn remove(instance: &Instance, settings: &Settings) -> Result<Vec<Str
 
     let running = list("list the running domains", &["list", "--name"])?;
     for domain in domains_in_pool(instance, settings)?.owned {
-        let is_container = settings.libvirt_uri() == MachineType::Container.uri();
         if running.contains(&domain) {
-            if is_container {
-                // With AppArmor, `destroy` alone would leave the processes of pods. This fails if process 1
-                // has already ended.
-                let _ =
-                    run("kill a machine of this instance", &["send-process-signal", &domain, "1", "kill"]);
-            }
-            run("stop a domain of this instance", &["destroy", &domain])?;
+            stop_machine(instance, settings, &domain)?;
         }
         // The LXC driver supports none of these flags.
-        let flags: &[&str] = if is_container {
+        let flags: &[&str] = if has_containers(settings) {
             &[]
         } else {
             &["--managed-save", "--snapshots-metadata", "--checkpoints-metadata", "--nvram"]

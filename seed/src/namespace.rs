@@ -7,7 +7,7 @@
 //! - libvirt's directories are the instance's own,
 //! - `/run` is empty at first, which hides the sockets of the machine's daemons,
 //! - `/sys` shows the instance's network,
-//! - `/etc/resolv.conf` names the name server that the instance reaches.
+//! - `/etc/resolv.conf` names the instance's DNS server.
 
 use std::{
     ffi::OsStr,
@@ -22,11 +22,10 @@ use std::{
 use nix::sys::signal::Signal;
 
 use crate::{
-    command,
+    command, dns,
     error::{Error, Result},
     files,
     instance::{Instance, LibvirtMode, Settings},
-    outbound,
     process::ProcessId,
 };
 
@@ -185,12 +184,14 @@ impl Namespaces {
             "mount -t sysfs -o nosuid,nodev,noexec sysfs /sys".to_owned(),
             "mount --move /run/cgroup /sys/fs/cgroup; rmdir /run/cgroup".to_owned(),
             "[ ! -d /sys/fs/cgroup/unified ] || umount /sys/fs/cgroup/unified".to_owned(),
+            format!("mkdir {0}; touch {0}/servers", dns::NAMES_DIR),
         ];
         for (target, own) in PRIVATE_DIRS {
             files::create_dir(&self.instance.path(own))?;
             script.push(format!("mount --bind \"$1/{own}\" {target}"));
         }
-        script.push(format!("dns='nameserver {}'", outbound::NAME_SERVER));
+        // The instance's DNS server forwards names that it does not know to the machine's name servers.
+        script.push("dns='nameserver 127.0.0.1'".to_owned());
         script.push(RESOLV_CONF_SCRIPT.to_owned());
         script.push(format!("echo {} > {COMPLETE_MARKER}", self.instance));
         Ok(script.join("\n"))

@@ -290,6 +290,10 @@ mod tests {
         let (_cache, cache_url) = start(&dir.join("cache"), Some(&upstream_url));
         let pulled = |name: &str| format!("dir:{}", dir.join(name).display());
         assert!(copy(&image(&cache_url), &pulled("first")));
+        // The cache stores what it serves in the background.
+        let blobs = "find \"$0\" -path '*/blobs/*' -name data | wc -l | grep -qx 2";
+        let stored = format!("for _ in $(seq 300); do if {blobs}; then exit; fi; sleep 0.1; done; exit 1");
+        assert!(command::succeeds(Command::new("sh").args(["-c", &stored]).arg(dir.join("cache"))).unwrap());
         drop(upstream);
         assert!(copy(&image(&cache_url), &pulled("second")), "the upstream registry is gone");
     }

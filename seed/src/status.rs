@@ -62,7 +62,7 @@ impl Settings {
 /// Adds the instance's addresses to the value of `NO_PROXY`.
 fn add_instance(no_proxy: &str, settings: &Settings) -> String {
     let separator = if no_proxy.is_empty() { "" } else { "," };
-    format!("{no_proxy}{separator}localhost,127.0.0.1,{}", settings.node_address_range())
+    format!("{no_proxy}{separator}localhost,127.0.0.1,.seedbed.test,{}", settings.node_address_range())
 }
 
 #[cfg(test)]
@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn instance_is_reached_without_proxy() {
         let settings = Settings { mode: LibvirtMode::System, slot: 0, machines: None };
-        assert_eq!(add_instance("", &settings), "localhost,127.0.0.1,10.64.0.0/16");
-        assert_eq!(add_instance("corp", &settings), "corp,localhost,127.0.0.1,10.64.0.0/16");
+        assert_eq!(add_instance("", &settings), "localhost,127.0.0.1,.seedbed.test,10.64.0.0/16");
+        assert_eq!(add_instance("corp", &settings), "corp,localhost,127.0.0.1,.seedbed.test,10.64.0.0/16");
     }
 }

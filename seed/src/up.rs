@@ -9,7 +9,7 @@ use std::{
 use serde_json::Value;
 
 use crate::{
-    control_plane, credentials,
+    boot, control_plane, credentials, dns,
     error::{Error, Result},
     files, inbound,
     instance::{Instance, LibvirtMode, Settings},
@@ -53,6 +53,8 @@ pub struct UpOptions {
     pub operator: Option<PathBuf>,
     /// The value of `RUST_LOG` for the operator.
     pub operator_log_filter: Option<String>,
+    /// Starts the instance when the machine boots, if systemd runs the machine.
+    pub start_at_boot: bool,
 }
 
 /// A running instance.
@@ -86,8 +88,7 @@ impl LocalCluster {
 impl Instance {
     /// Starts the instance. If it exists, creates what is missing and updates what is outdated.
     pub fn up(&self, options: &UpOptions, progress: &mut dyn ProgressReporter) -> Result<LocalCluster> {
-        let _lock =
-            self.lock(|| progress.update("lock", "waiting for another command that changes this instance"))?;
+        let _lock = self.lock_and_report(progress)?;
         let mut settings = self.load_or_create_settings(options.mode, libvirt::detect)?;
         if let (LibvirtMode::System | LibvirtMode::Namespace, Some(release)) =
             (settings.mode, options.releases.first())
@@ -157,6 +158,9 @@ impl UpRun<'_> {
         if let Some(program) = self.options.operator.clone() {
             self.step("operator", |run| run.operator(&program))?;
         }
+        if self.options.start_at_boot && boot::is_systemd_running() {
+            self.step("boot", |run| Ok(run.boot()))?;
+        }
         Ok(())
     }
 
@@ -210,6 +214,7 @@ impl UpRun<'_> {
         if self.settings.mode == LibvirtMode::Namespace {
             units.push(libvirt::unit(self.instance)?);
             units.push(outbound::unit(self.instance)?);
+            units.push(dns::unit(self.settings)?);
             daemon = "the instance's libvirtd";
         }
         self.started_units = self.supervise(&units)?;
@@ -330,6 +335,18 @@ impl UpRun<'_> {
         };
         let changed = self.supervise(&[unit])?;
         Ok(Outcome::new(!changed.is_empty(), format!("{}, metrics on {metrics}", program.display())))
+    }
+
+    /// Everything else works without the service, so a failure is only reported.
+    fn boot(&self) -> Outcome {
+        match boot::enable(self.instance) {
+            Ok((changed, service)) => {
+                Outcome::new(changed, format!("{service} starts this instance when the machine boots"))
+            }
+            Err(error) => Outcome::Unchanged(format!(
+                "after a reboot, start this instance with `kubectl seedbed start`: {error}"
+            )),
+        }
     }
 
     /// Makes the supervisor run these units. Returns the names of the units that it starts or restarts.

@@ -142,6 +142,7 @@ impl TestEnvironment {
             simulator: None,
             operator: Some(programs.operator.clone()),
             operator_log_filter: Some("info,seedbed_operator=debug".to_owned()),
+            start_at_boot: false,
         };
         match instance.up(&up, &mut ProgressPrinter) {
             Ok(seed_cluster) => {
@@ -245,6 +246,11 @@ impl TestEnvironment {
         let path = folder.join(format!("{number}.yaml"));
         fs::write(&path, manifest).unwrap();
         run_command(self.seed_cluster.kubectl().command().args(arguments).arg("-f").arg(path))
+    }
+
+    /// Returns true if the machines of the child clusters are containers.
+    pub fn has_container_machines(&self) -> bool {
+        self.options.machines == Some(MachineType::Container)
     }
 
     /// Returns the libvirt URI for the machines of the child clusters.

@@ -26,12 +26,20 @@ mod background_writer;
 mod creation;
 #[path = "e2e/deletion.rs"]
 mod deletion;
+#[path = "e2e/disks.rs"]
+mod disks;
 #[path = "e2e/environment.rs"]
 mod environment;
+#[path = "e2e/high_availability.rs"]
+mod high_availability;
 #[path = "e2e/hypervisor.rs"]
 mod hypervisor;
+#[path = "e2e/outages.rs"]
+mod outages;
 #[path = "e2e/outside.rs"]
 mod outside;
+#[path = "e2e/pod_networks.rs"]
+mod pod_networks;
 #[path = "e2e/secrets.rs"]
 mod secrets;
 #[path = "e2e/upgrades.rs"]
@@ -46,6 +54,7 @@ use std::process::ExitCode;
 use seedbed_seed::MachineType;
 use seedbed_tests::{Case, EnvironmentOptions, Suite};
 
+#[allow(clippy::too_many_lines, reason = "one entry for each case")]
 fn main() -> ExitCode {
     let mode = std::env::var("SEEDBED_REAL").unwrap_or_default();
     let (short, long, upgrade) = (mode == "short", mode == "long", mode == "upgrade");
@@ -79,11 +88,10 @@ fn main() -> ExitCode {
         )
         .only_if(short || long),
         Case::new(
-            "addons: a Service gets an address, and a claim a volume",
-            addons::load_balancer_and_volume_work,
+            "addons: a Service gets an address, a claim a volume, and an Ingress a certificate",
+            addons::load_balancer_volume_and_ingress_work,
         )
         .only_if(short),
-        // Its image is that of kube-proxy under another name. From then on, the kubelet pulls kube-proxy's for new pods.
         Case::new(
             "workloads: an image that is loaded once runs on all nodes",
             workloads::loaded_images_run_on_all_nodes,
@@ -96,6 +104,20 @@ fn main() -> ExitCode {
         .only_if(short || long),
         Case::new("workers: a pool scales up and down", workers::pool_scales_up_and_down)
             .only_if(short || long),
+        Case::new("workers: a pod writes to an extra disk", disks::pod_writes_to_raw_disk)
+            .only_if(short || long),
+        Case::new(
+            "control plane: three machines survive the failure of one",
+            high_availability::control_plane_survives_a_failure,
+        )
+        .only_if(short),
+        Case::new(
+            "outages: the cluster comes back after a reboot of the host",
+            outages::cluster_survives_a_reboot_of_the_host,
+        )
+        .only_if(short),
+        Case::new("outages: an isolated and a halted node come back", outages::nodes_come_back)
+            .only_if(short),
         Case::new("idle: the operator writes nothing for two minutes", workers::idle_operator_writes_nothing)
             .only_if(long),
         Case::new("workers: a rollout survives a libvirtd outage", workers::rollout_survives_libvirtd_outage)
@@ -129,6 +151,18 @@ fn main() -> ExitCode {
         .only_if(short || upgrade),
         Case::new("deletion: leaves nothing on the host or in the seed cluster", deletion::leaves_nothing)
             .only_if(short || long || upgrade),
+        Case::new(
+            "pod networks: Flannel connects the nodes, and its failure is reported",
+            pod_networks::flannel_connects_nodes,
+        )
+        .only_if(short),
+        Case::new(
+            "upgrade: three control planes answer while one is replaced",
+            upgrades::three_control_planes_are_upgraded,
+        )
+        .only_if(upgrade),
+        Case::new("deletion: leaves nothing of three control planes", deletion::leaves_nothing)
+            .only_if(upgrade),
         Case::new("upgrade: one edit upgrades two minor versions", upgrades::one_edit_upgrades_two_minors)
             .only_if(upgrade),
         Case::new("deletion: leaves nothing of that cluster either", deletion::leaves_nothing)

@@ -236,6 +236,7 @@ spec:
                   - Skew
                   - Release
                   - ClusterReady
+                  - AddonsReady
                   - Paused
                   - OtherOperation
                   - NodesReady
@@ -357,7 +358,7 @@ spec:
                   description: A finding of the preflight checks.
                   properties:
                     check:
-                      description: "The check that reported the finding. Known values: VersionPath, Skew, Release, ClusterReady, Paused, OtherOperation, NodesReady, NodePressure, ControlPlanePods, Etcd, Certificates, GuestResources, RemovedAPIs, AlphaGates, CoreDNS, Webhooks, DisruptionBudgets, HostCapacity, Checks."
+                      description: "The check that reported the finding. Known values: VersionPath, Skew, Release, ClusterReady, AddonsReady, Paused, OtherOperation, NodesReady, NodePressure, ControlPlanePods, Etcd, Certificates, GuestResources, RemovedAPIs, AlphaGates, CoreDNS, Webhooks, DisruptionBudgets, HostCapacity, Checks."
                       maxLength: 63
                       type: string
                     message:

@@ -42,8 +42,8 @@ spec:
       name: Host
       priority: 1
       type: string
-    - description: The URL of the API server.
-      jsonPath: .status.endpoint
+    - description: Address and port of the API server.
+      jsonPath: .status.controlPlaneEndpoint
       name: Endpoint
       priority: 1
       type: string
@@ -66,7 +66,7 @@ spec:
             description: |-
               A Kubernetes cluster whose nodes are virtual machines: its version, host, control plane and network.
 
-              Once the control plane is initialized, its host, size, network, CNI plugin, API server and kubeadm
+              Once the control plane is initialized, its host, machine size, network, CNI plugin, API server and kubeadm
               settings are immutable.
             properties:
               addons:
@@ -87,7 +87,9 @@ spec:
                     name:
                       description: |-
                         The name of the Helm release. Without `chart`, it selects one of the charts that Seedbed provides:
-                        `local-path-provisioner` for volumes on the nodes' disks, or `metallb` for Services of type `LoadBalancer`.
+                        `kube-network-policies` to enforce NetworkPolicies with `cni.type: Bridge`, `local-path-provisioner` for volumes on
+                        the nodes' disks, `metallb` for Services of type `LoadBalancer`, `metrics-server` for `kubectl top` and autoscalers, or
+                        `traefik` for Ingresses and Gateway routes, which needs a provider of load balancers.
                       maxLength: 40
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -116,9 +118,11 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - message: >-
-                      name must be local-path-provisioner or metallb; for another chart, set chart to
-                      its URL
-                    rule: has(self.chart) || self.name in ['local-path-provisioner', 'metallb']
+                      name must be kube-network-policies, local-path-provisioner, metallb,
+                      metrics-server or traefik; for another chart, set chart to its URL
+                    rule: >-
+                      has(self.chart) || self.name in ['kube-network-policies',
+                      'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']
                   - message: "version needs chart: the charts that have only a name have one version"
                     rule: "!has(self.version) || has(self.chart)"
                 maxItems: 32
@@ -156,8 +160,20 @@ spec:
                     enum:
                     - Bridge
                     - None
+                    - Flannel
+                    - Cilium
+                    - Calico
                     type: string
+                  values:
+                    description: |-
+                      The values of the Helm chart of `Flannel`, `Cilium` or `Calico`. They override what Seedbed sets, such as the pod CIDR.
+                      A change updates the pod network.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                 type: object
+                x-kubernetes-validations:
+                - message: "values has no effect, because Bridge and None have no Helm chart: remove it, or use cni.type Flannel, Cilium or Calico"
+                  rule: "!has(self.values) || self.type in ['Flannel', 'Cilium', 'Calico']"
               containerd:
                 description: |-
                   Settings of the container runtime on every node, in addition to those of the host. A change replaces the
@@ -288,6 +304,43 @@ spec:
                             3221225472
                           rule: >-
                             string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
+                      extraDisks:
+                        description: |-
+                          Additional disks for the data of workloads. They are empty at first, and the host only stores what the
+                          guest writes. A rollback of an upgrade does not revert them.
+                        items:
+                          description: A raw disk, without partitions or a file system.
+                          properties:
+                            name:
+                              description: >-
+                                The name of the disk. The block device on the node is
+                                `/dev/disk/by-id/virtio-<name>`.
+                              maxLength: 20
+                              minLength: 1
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                              type: string
+                              x-kubernetes-validations:
+                              - message: "names that start with seedbed are reserved: upgrades attach disks with such names"
+                                rule: "!self.startsWith('seedbed')"
+                            size:
+                              description: The size of the disk, as a quantity such as `10Gi`.
+                              maxLength: 20
+                              x-kubernetes-int-or-string: true
+                              x-kubernetes-validations:
+                              - message: >-
+                                  must be a quantity greater than 0 and at most 1Pi, such as 3Gi, 1.5Gi, 3G or
+                                  3221225472
+                                rule: >-
+                                  string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
+                          required:
+                          - name
+                          - size
+                          type: object
+                        maxItems: 8
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - name
+                        x-kubernetes-list-type: map
                       memory:
                         description: The amount of memory, as a quantity such as `3Gi`.
                         maxLength: 20
@@ -364,21 +417,36 @@ spec:
                     x-kubernetes-list-type: map
                   replicas:
                     default: 1
-                    description: The number of machines. Only 1 is supported. Defaults to 1.
+                    description: |-
+                      The number of machines: 1, 3 or 5. It can be changed at any time. With 3, the cluster survives the failure of one
+                      machine, and with 5 of two. Defaults to 1.
                     format: int32
                     type: integer
                 required:
                 - machine
                 type: object
                 x-kubernetes-validations:
-                - message: "controlPlane.replicas must be 1: more than one control plane is not supported by this release of the operator"
-                  rule: self.replicas == 1
+                - message: "controlPlane.replicas must be 1, 3 or 5: etcd needs a majority, and an even number tolerates no more failures"
+                  rule: self.replicas in [1, 3, 5]
                 - message: "controlPlane.machine.cpus must be at least 2: kubeadm refuses less"
                   rule: self.machine.cpus >= 2
                 - message: "controlPlane.machine.memory must be at least 1700Mi: kubeadm refuses less"
                   rule: "!string(self.machine.memory).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') || !quantity(string(self.machine.memory)).isLessThan(quantity('1700Mi'))"
                 - message: "controlPlane.machine.disk must be at least 8Gi: the guest image alone takes 6Gi"
                   rule: "!string(self.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') || !quantity(string(self.machine.disk)).isLessThan(quantity('8Gi'))"
+              controlPlaneEndpoint:
+                description: |-
+                  The DNS name or IPv4 address at which nodes and users reach the API server, without a port (which is 6443). If unset,
+                  this is the second address of the node CIDR, which moves to another control plane if its machine fails. A name leads
+                  there: the DNS server of the cluster's network has a record for it, and others need one. An address has to be that of a
+                  load balancer that forwards connections there.
+                maxLength: 253
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be a DNS name with a domain in lower case or an IPv4 address, without a
+                    port, such as api.example.com or 192.0.2.7
+                  rule: "isIP(self) ? ip(self).family() == 4 : self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*[.][a-z]([-a-z0-9]*[a-z0-9])?$')"
               deletionPolicy:
                 default: Delete
                 description: What happens to the machines when this object is deleted. Defaults to `Delete`.
@@ -492,6 +560,30 @@ spec:
                       type: object
                     maxItems: 32
                     type: array
+                type: object
+              machineHealthCheck:
+                description: Replaces machines whose nodes fail. If unset, they stay.
+                nullable: true
+                properties:
+                  maxUnhealthy:
+                    default: 1
+                    description: |-
+                      If more machines of the cluster than this fail, none is replaced, because they probably have a common cause. A number, or
+                      a percentage of all machines, which is rounded down. Defaults to 1.
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: must be a number from 0 to 200 or a percentage from 0% to 100%
+                      rule: "type(self) == int ? self >= 0 && self <= 200 : self.matches('^([0-9]|[1-9][0-9]|100)%$')"
+                  nodeNotReadySeconds:
+                    description: |-
+                      How long the machine can run without a Ready node, in seconds. A node that boots needs up to a minute, or several on an
+                      emulated machine.
+                    format: int64
+                    maximum: 86400.0
+                    minimum: 60.0
+                    type: integer
+                required:
+                - nodeNotReadySeconds
                 type: object
               network:
                 default:
@@ -672,6 +764,8 @@ spec:
             x-kubernetes-validations:
             - message: network.nodeCIDR and network.podCIDR overlap
               rule: "!has(self.network.nodeCIDR) || !cidr(self.network.nodeCIDR).containsCIDR(self.network.podCIDR) && !cidr(self.network.podCIDR).containsCIDR(self.network.nodeCIDR)"
+            - message: "addons contains the pod network that cni.type installs: remove it from addons, or set cni.type to None"
+              rule: "!(self.cni.type in ['Flannel', 'Cilium', 'Calico']) || !has(self.addons) || !self.addons.exists(a, a.name == self.cni.type.lowerAscii())"
           status:
             default:
               observedGeneration: -1
@@ -729,6 +823,17 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              controlPlaneEndpoint:
+                description: |-
+                  Address and port of the API server, such as `10.64.0.2:6443`. The address moves to another control plane if its machine
+                  fails. It is replaced by `spec.controlPlaneEndpoint`, if that is set.
+                nullable: true
+                type: string
+              controlPlaneReplicas:
+                description: The number of control plane machines.
+                format: int32
+                nullable: true
+                type: integer
               controlPlanes:
                 description: The machines of the control plane.
                 items:
@@ -761,10 +866,6 @@ spec:
                 format: int32
                 nullable: true
                 type: integer
-              endpoint:
-                description: The URL of the API server.
-                nullable: true
-                type: string
               initialized:
                 description: >-
                   Whether the control plane was initialized. From then on, the cluster contains
@@ -787,6 +888,16 @@ spec:
                 properties:
                   dnsDomain:
                     description: The DNS domain of the machines. Their names resolve in the cluster's network.
+                    type: string
+                  ingressAddress:
+                    description: |-
+                      The address of the cluster's ingress controller. The add-on `traefik` uses it. For another controller, set it in
+                      its Service of type `LoadBalancer`.
+                    nullable: true
+                    type: string
+                  ingressDomain:
+                    description: The DNS domain in which every name resolves to `ingressAddress`.
+                    nullable: true
                     type: string
                   name:
                     description: The name of the network on the host.
@@ -840,12 +951,17 @@ spec:
           rule: "!self.metadata.name.contains('.')"
         - message: "spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef"
-        - message: "spec.controlPlane cannot be changed once the control plane is initialized: its one machine holds the cluster's data"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.controlPlane.replicas == oldSelf.spec.controlPlane.replicas && has(self.spec.controlPlane.nodeLabels) == has(oldSelf.spec.controlPlane.nodeLabels) && (!has(self.spec.controlPlane.nodeLabels) || self.spec.controlPlane.nodeLabels == oldSelf.spec.controlPlane.nodeLabels) && has(self.spec.controlPlane.nodeTaints) == has(oldSelf.spec.controlPlane.nodeTaints) && (!has(self.spec.controlPlane.nodeTaints) || self.spec.controlPlane.nodeTaints == oldSelf.spec.controlPlane.nodeTaints) && self.spec.controlPlane.machine.cpus == oldSelf.spec.controlPlane.machine.cpus && string(self.spec.controlPlane.machine.memory).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.memory)) == quantity(string(oldSelf.spec.controlPlane.machine.memory)) && string(self.spec.controlPlane.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.disk)) == quantity(string(oldSelf.spec.controlPlane.machine.disk))"
+        - message: "of spec.controlPlane, only replicas can be changed once the control plane is initialized: its machines hold the cluster's data"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.controlPlane.nodeLabels) == has(oldSelf.spec.controlPlane.nodeLabels) && (!has(self.spec.controlPlane.nodeLabels) || self.spec.controlPlane.nodeLabels == oldSelf.spec.controlPlane.nodeLabels) && has(self.spec.controlPlane.nodeTaints) == has(oldSelf.spec.controlPlane.nodeTaints) && (!has(self.spec.controlPlane.nodeTaints) || self.spec.controlPlane.nodeTaints == oldSelf.spec.controlPlane.nodeTaints) && self.spec.controlPlane.machine.cpus == oldSelf.spec.controlPlane.machine.cpus && string(self.spec.controlPlane.machine.memory).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.memory)) == quantity(string(oldSelf.spec.controlPlane.machine.memory)) && string(self.spec.controlPlane.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.disk)) == quantity(string(oldSelf.spec.controlPlane.machine.disk)) && has(self.spec.controlPlane.machine.extraDisks) == has(oldSelf.spec.controlPlane.machine.extraDisks) && (!has(self.spec.controlPlane.machine.extraDisks) || size(self.spec.controlPlane.machine.extraDisks) == size(oldSelf.spec.controlPlane.machine.extraDisks) && self.spec.controlPlane.machine.extraDisks.all(a, oldSelf.spec.controlPlane.machine.extraDisks.exists(b, a.name == b.name && string(a.size).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(a.size)) == quantity(string(b.size)))))"
         - message: spec.network cannot be changed once the control plane is initialized
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.network == oldSelf.spec.network"
-        - message: spec.cni cannot be changed once the control plane is initialized
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.cni == oldSelf.spec.cni"
+        - message: "spec.controlPlaneEndpoint cannot be changed: certificates, kubeconfigs and nodes contain it"
+          rule: >-
+            has(self.spec.controlPlaneEndpoint) == has(oldSelf.spec.controlPlaneEndpoint)
+            && (!has(self.spec.controlPlaneEndpoint) || self.spec.controlPlaneEndpoint ==
+            oldSelf.spec.controlPlaneEndpoint)
+        - message: spec.cni.type cannot be changed once the control plane is initialized
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.cni.type == oldSelf.spec.cni.type"
         - message: spec.apiServer cannot be changed once the control plane is initialized
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.apiServer) == has(oldSelf.spec.apiServer) && (!has(self.spec.apiServer) || self.spec.apiServer == oldSelf.spec.apiServer)"
         - message: "spec.kubeadm cannot be changed once the control plane is initialized: put changes for workers into their NodePool's spec.kubeadm"
@@ -853,4 +969,7 @@ spec:
     served: true
     storage: true
     subresources:
+      scale:
+        specReplicasPath: .spec.controlPlane.replicas
+        statusReplicasPath: .status.controlPlaneReplicas
       status: {}

@@ -220,6 +220,43 @@ spec:
                         3221225472
                       rule: >-
                         string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
+                  extraDisks:
+                    description: |-
+                      Additional disks for the data of workloads. They are empty at first, and the host only stores what the
+                      guest writes. A rollback of an upgrade does not revert them.
+                    items:
+                      description: A raw disk, without partitions or a file system.
+                      properties:
+                        name:
+                          description: >-
+                            The name of the disk. The block device on the node is
+                            `/dev/disk/by-id/virtio-<name>`.
+                          maxLength: 20
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                          x-kubernetes-validations:
+                          - message: "names that start with seedbed are reserved: upgrades attach disks with such names"
+                            rule: "!self.startsWith('seedbed')"
+                        size:
+                          description: The size of the disk, as a quantity such as `10Gi`.
+                          maxLength: 20
+                          x-kubernetes-int-or-string: true
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be a quantity greater than 0 and at most 1Pi, such as 3Gi, 1.5Gi, 3G or
+                              3221225472
+                            rule: >-
+                              string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
+                      required:
+                      - name
+                      - size
+                      type: object
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
                   memory:
                     description: The amount of memory, as a quantity such as `3Gi`.
                     maxLength: 20

@@ -11,7 +11,8 @@ use seedbed_crds::Addon;
 use seedbed_kubeadm::job::ADMIN_KUBECONFIG;
 use seedbed_planner::addons::{AddonJob, REMOVAL};
 use seedbed_planner::ipam;
-use seedbed_planner::names::{self, ADDON_LABEL, ADDON_NAMESPACE_LABEL, ADDON_REVISION_LABEL, addon_job};
+use seedbed_planner::names::{ADDON_LABEL, ADDON_NAMESPACE_LABEL, ADDON_REVISION_LABEL, addon_job};
+use seedbed_planner::upgrade::execution::ChildJobState;
 use serde_json::{Value, json};
 
 use crate::child::jobs::{self, JobRef, JobRequest};
@@ -23,20 +24,18 @@ const NAMESPACE: &str = "kube-system";
 /// The image with Helm and the charts that Seedbed provides. `images/addons` builds it.
 const IMAGE: &str = "docker.io/seedbed/addons:v1";
 
-/// Returns the revision of the add-on's settings.
-pub fn addon_revision(addon: &Addon) -> String {
-    names::addon_revision(&json!(addon).to_string())
-}
-
-/// Returns the Job that installs the add-on, or updates it.
-pub fn install_addon(addon: &Addon, node_cidr: &Ipv4Net) -> JobRequest {
+/// Returns the Job that installs this revision of the add-on, or updates it.
+pub fn install_addon(addon: &Addon, revision: &str, node_cidr: &Ipv4Net) -> JobRequest {
     let mut environment = vec![("VALUES", json!(addon.values).to_string())];
     environment.extend(addon.chart.clone().map(|chart| ("CHART", chart)));
     environment.extend(addon.version.clone().map(|version| ("VERSION", version)));
     if let Some((first, last)) = ipam::load_balancer_addresses(node_cidr) {
         environment.push(("LOAD_BALANCER_ADDRESSES", format!("{first}-{last}")));
     }
-    job("install", &addon.name, &addon_revision(addon), addon.release_namespace(), environment)
+    if let Some(address) = ipam::ingress_address(node_cidr) {
+        environment.push(("INGRESS_ADDRESS", address.to_string()));
+    }
+    job("install", &addon.name, revision, addon.release_namespace(), environment)
 }
 
 /// Returns the Job that removes the add-on.
@@ -61,10 +60,11 @@ fn job(
         "apiVersion": "batch/v1",
         "kind": "Job",
         "metadata": {"name": name, "namespace": NAMESPACE, "labels": labels},
-        "spec": {"template": {
+        "spec": {"backoffLimit": 4, "template": {
             "metadata": {"labels": labels},
             "spec": {
-                "restartPolicy": "OnFailure",
+                // The pods of failed attempts stay, with the reason.
+                "restartPolicy": "Never",
                 "hostNetwork": true,
                 "nodeSelector": {"node-role.kubernetes.io/control-plane": ""},
                 "tolerations": [{"operator": "Exists"}],
@@ -74,6 +74,9 @@ fn job(
                     "image": IMAGE,
                     // `make up` replaces the image when its charts change.
                     "imagePullPolicy": "Always",
+                    // Some add-ons need to know what the kernel can do.
+                    "securityContext": {"capabilities": {"add": ["NET_ADMIN"]}},
+                    "terminationMessagePolicy": "FallbackToLogsOnError",
                     "command": ["/usr/local/bin/addon", command, addon, release_namespace],
                     "env": environment,
                     "volumeMounts": [{"name": "kubeconfig", "mountPath": ADMIN_KUBECONFIG, "readOnly": true}],
@@ -92,6 +95,8 @@ pub struct ExistingAddonJob {
     pub job: AddonJob,
     /// The namespace of the Helm release.
     pub release_namespace: String,
+    /// The end of the output of the last failed attempt, unless a later one succeeded.
+    pub last_failure: Option<String>,
     /// Identifies the Job.
     pub reference: JobRef,
 }
@@ -105,7 +110,17 @@ pub(super) async fn list(
     let api = Api::<Job>::namespaced(client.clone(), NAMESPACE);
     let found = api.list(&ListParams::default().labels(ADDON_LABEL)).await;
     let found = found.map_err(|error| ChildClusterError::new(cluster, "list the Jobs of add-ons", &error))?;
-    Ok(found.items.iter().filter_map(existing).collect())
+    let mut all = Vec::with_capacity(found.items.len());
+    for job in &found.items {
+        let Some(mut existing) = existing(job) else { continue };
+        if job.status.as_ref().and_then(|status| status.failed).unwrap_or_default() > 0
+            && existing.job.state != ChildJobState::Complete
+        {
+            existing.last_failure = jobs::failure_message(client, cluster, &existing.reference).await?;
+        }
+        all.push(existing);
+    }
+    Ok(all)
 }
 
 fn existing(job: &Job) -> Option<ExistingAddonJob> {
@@ -114,31 +129,40 @@ fn existing(job: &Job) -> Option<ExistingAddonJob> {
     (job.name_any() == addon_job(&addon, &revision)).then(|| ExistingAddonJob {
         job: AddonJob { addon, revision, state: jobs::state(job) },
         release_namespace: label(ADDON_NAMESPACE_LABEL).unwrap_or_default(),
+        last_failure: None,
         reference: JobRef::of(job),
     })
 }
 
 #[cfg(test)]
 mod tests {
+    use seedbed_crds::{Cni, CniType};
+    use seedbed_planner::pod_network::{self, ClusterAddresses};
+
     use super::*;
 
     #[test]
-    fn every_setting_changes_the_revision() {
-        let base = Addon { name: "web".into(), ..Addon::default() };
-        let revisions = [
-            addon_revision(&base),
-            addon_revision(&Addon { chart: Some("oci://a/b".into()), ..base.clone() }),
-            addon_revision(&Addon { version: Some("1".into()), ..base.clone() }),
-            addon_revision(&Addon { namespace: Some("a".into()), ..base.clone() }),
-            addon_revision(&Addon { values: [("a".to_owned(), json!(1))].into_iter().collect(), ..base }),
-        ];
-        assert_eq!(revisions.iter().collect::<std::collections::BTreeSet<_>>().len(), revisions.len());
+    fn pod_network_is_installed_on_a_node_that_is_not_ready() {
+        let cluster = ClusterAddresses { pod_cidr: "10.100.0.0/16", api_server: ("10.64.3.11", 6443) };
+        let cni = Cni { type_: CniType::Cilium, ..Cni::default() };
+        let addon = pod_network::addon(&cni, cluster).unwrap();
+        let job = install_addon(&addon, "1-35", &"10.64.3.0/24".parse().unwrap()).object;
+        let pod = &job["spec"]["template"]["spec"];
+        assert_eq!(pod["hostNetwork"], true, "the node has no other network yet");
+        assert_eq!(pod["tolerations"], json!([{"operator": "Exists"}]));
+        let container = &pod["containers"][0];
+        assert_eq!(container["command"], json!(["/usr/local/bin/addon", "install", "cilium", "kube-system"]));
+        let environment = container["env"].to_string();
+        for part in ["oci://quay.io/cilium/charts/cilium", "1.20.5", "10.64.3.11"] {
+            assert!(environment.contains(part), "{environment}");
+        }
     }
 
     #[test]
     fn load_balancers_get_addresses_of_the_cluster() {
         let addon = Addon { name: "metallb".into(), ..Addon::default() };
-        let job = install_addon(&addon, &"10.64.3.0/24".parse().unwrap()).object.to_string();
-        assert!(job.contains("10.64.3.205-10.64.3.254"), "{job}");
+        let job = install_addon(&addon, "1-35", &"10.64.3.0/24".parse().unwrap()).object.to_string();
+        assert!(job.contains("10.64.3.206-10.64.3.254"), "{job}");
+        assert!(job.contains("\"10.64.3.205\""), "{job}");
     }
 }

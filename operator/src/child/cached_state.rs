@@ -5,6 +5,7 @@ use std::sync::Arc;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Node;
 use seedbed_planner::Observed;
+use seedbed_workloads::{Finding, ReleaseWorkload};
 
 /// The last state of the watches of a child cluster. A field is [`Observed::Unknown`] until its first list is
 /// complete, and after a longer outage. During a short outage, it keeps its last value.
@@ -16,6 +17,10 @@ pub struct CachedState {
     pub coredns: Observed<Option<Deployment>>,
     /// The `NetworkPolicies` of all namespaces.
     pub network_policies: Observed<Vec<ObjectName>>,
+    /// Objects that nothing acts on. They are listed every few minutes.
+    pub unsupported_workloads: Observed<Vec<Finding>>,
+    /// The workloads of Helm releases. Unknown before [`ChildCluster::watch_releases`](crate::child::ChildCluster) is called.
+    pub release_workloads: Observed<Vec<ReleaseWorkload>>,
     /// Version of the API server, such as `v1.35.4`.
     pub api_version: Observed<String>,
 }
@@ -27,6 +32,8 @@ impl CachedState {
             nodes: Observed::Unknown(reason.to_owned()),
             coredns: Observed::Unknown(reason.to_owned()),
             network_policies: Observed::Unknown(reason.to_owned()),
+            unsupported_workloads: Observed::Unknown(reason.to_owned()),
+            release_workloads: Observed::Unknown(reason.to_owned()),
             api_version: Observed::Unknown(reason.to_owned()),
         }
     }

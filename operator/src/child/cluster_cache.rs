@@ -11,7 +11,9 @@ use tokio::sync::Notify;
 
 use crate::child::kube_child_cluster::KubeChildCluster;
 use crate::child::watch::{ClusterWatcher, WatchState};
-use crate::child::{ChildCluster, ChildClusterError, ChildClusters, ClusterCredentials, ClusterKey};
+use crate::child::{
+    ChildCluster, ChildClusterError, ChildClusters, ClusterCredentials, ClusterKey, EtcdClient,
+};
 use crate::runtime::broadcaster::Broadcaster;
 use crate::runtime::{Clock, Tasks};
 
@@ -102,6 +104,17 @@ impl ChildClusters for ClusterCache {
         let cluster = connection.cluster.clone();
         connections.insert(key.clone(), connection);
         Ok(cluster)
+    }
+
+    fn etcd(
+        &self,
+        key: &ClusterKey,
+        members: &[(String, ClusterCredentials)],
+    ) -> Result<EtcdClient, ChildClusterError> {
+        let connect = |(address, credentials): &(String, ClusterCredentials)| {
+            Ok((address.clone(), (self.connect)(key, credentials)?))
+        };
+        Ok(EtcdClient::new(key.clone(), members.iter().map(connect).collect::<Result<_, _>>()?))
     }
 
     fn disconnect(&self, key: &ClusterKey) {

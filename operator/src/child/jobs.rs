@@ -2,7 +2,8 @@
 
 use http::{Request, StatusCode};
 use k8s_openapi::api::batch::v1::Job;
-use kube::api::{DeleteParams, Preconditions};
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{DeleteParams, ListParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use seedbed_planner::upgrade::execution::ChildJobState;
 use serde_json::Value;
@@ -94,6 +95,41 @@ pub(super) fn state(job: &Job) -> ChildJobState {
             _ => None,
         })
         .unwrap_or(ChildJobState::Running)
+}
+
+/// Returns what the last failed pod of the Job printed at its end, if its containers have the termination message policy
+/// `FallbackToLogsOnError`.
+pub(super) async fn failure_message(
+    client: &Client,
+    cluster: &ClusterKey,
+    job: &JobRef,
+) -> Result<Option<String>, ChildClusterError> {
+    let selector = format!("batch.kubernetes.io/job-name={}", job.name);
+    let pods = Api::<Pod>::namespaced(client.clone(), &job.namespace)
+        .list(&ListParams::default().labels(&selector))
+        .await
+        .map_err(|error| {
+            ChildClusterError::new(
+                cluster,
+                format!("list the pods of Job {}/{}", job.namespace, job.name),
+                &error,
+            )
+        })?;
+    let last = pods.items.into_iter().max_by_key(|pod| pod.metadata.creation_timestamp.clone());
+    let statuses = last.and_then(|pod| pod.status?.container_statuses).unwrap_or_default();
+    let messages = statuses.into_iter().filter_map(|status| status.state?.terminated?.message);
+    // Helm repeats the same error on many lines. The last ones are about its result.
+    Ok(messages
+        .map(|message| last_characters(message.trim(), MAX_MESSAGE_LENGTH))
+        .find(|text| !text.is_empty()))
+}
+
+/// Maximum number of characters of a failed pod's output in a message.
+const MAX_MESSAGE_LENGTH: usize = 500;
+
+fn last_characters(text: &str, count: usize) -> String {
+    let skipped = text.chars().count().saturating_sub(count);
+    text.chars().skip(skipped).collect()
 }
 
 /// Deletes the Job and its pods. It is no error if the Job no longer exists, or if another Job has the name.

@@ -11,6 +11,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Node};
 use kube::config::AuthInfo;
 use kube::{Api, Client, Config};
 use seedbed_crds::{HttpGetCheck, RequestCounts};
+use seedbed_pki::IssuedCertificate;
 use seedbed_pki::token::BootstrapToken;
 use seedbed_planner::Observed;
 use seedbed_planner::upgrade::preflight::{ClusterInspection, ControlPlanePod};
@@ -21,8 +22,9 @@ use x509_parser::pem::Pem;
 use crate::child::watch::WatchState;
 use crate::child::{
     ApiServerVersion, CachedState, CheckJobStatus, ChildCluster, ChildClusterError, ClusterCredentials,
-    ClusterKey, EvictionResult, ExistingAddonJob, JobRef, JobRequest, NodeSettings, PodRef, addons,
-    api_server_version, checks, inspection, jobs, node_requests, pods, token,
+    ClusterKey, EvictionResult, ExistingAddonJob, IngressCertificate, JobRef, JobRequest, NodeSettings,
+    PodRef, addons, api_server_version, checks, ingress_certificate, inspection, jobs, node_requests, pods,
+    token,
 };
 use crate::kube_ext::client;
 
@@ -67,6 +69,10 @@ impl ChildCluster for KubeChildCluster {
     fn resync(&self) {
         self.state().resync();
         self.resync.notify_one();
+    }
+
+    fn watch_releases(&self) {
+        self.state().releases.start();
     }
 
     fn cached_node(&self, name: &str) -> Observed<Option<Node>> {
@@ -175,6 +181,18 @@ impl ChildCluster for KubeChildCluster {
 
     async fn addon_jobs(&self) -> Result<Vec<ExistingAddonJob>, ChildClusterError> {
         addons::list(&self.client, &self.key).await
+    }
+
+    async fn ingress_certificate(&self) -> Result<Option<IngressCertificate>, ChildClusterError> {
+        ingress_certificate::get(&self.client, &self.key).await
+    }
+
+    async fn write_ingress_certificate(
+        &self,
+        certificate: &IssuedCertificate,
+        ca_pem: &str,
+    ) -> Result<(), ChildClusterError> {
+        ingress_certificate::write(&self.client, &self.key, certificate, ca_pem).await
     }
 
     async fn evictable_pods(&self, node: &str) -> Result<Vec<PodRef>, ChildClusterError> {

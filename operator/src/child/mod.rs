@@ -11,6 +11,8 @@ mod cluster_cache;
 mod credentials;
 pub mod drain;
 mod error;
+mod etcd;
+mod ingress_certificate;
 mod inspection;
 mod jobs;
 mod kube_child_cluster;
@@ -19,6 +21,7 @@ pub mod nodes;
 mod pods;
 mod token;
 mod watch;
+mod workloads;
 
 use std::sync::Arc;
 
@@ -27,17 +30,20 @@ use futures::stream::BoxStream;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
 use seedbed_crds::{HttpGetCheck, RequestCounts};
+use seedbed_pki::IssuedCertificate;
 use seedbed_pki::token::BootstrapToken;
 use seedbed_planner::Observed;
 use seedbed_planner::upgrade::preflight::{ClusterInspection, ControlPlanePod};
 
-pub use crate::child::addons::{ExistingAddonJob, addon_revision, install_addon, remove_addon};
+pub use crate::child::addons::{ExistingAddonJob, install_addon, remove_addon};
 pub use crate::child::api_server_version::ApiServerVersion;
 pub use crate::child::cached_state::{CachedState, ObjectName};
 pub use crate::child::checks::{CheckJobStatus, check_job_request};
 pub use crate::child::cluster_cache::ClusterCache;
 pub use crate::child::credentials::{ClusterCredentials, ClusterKey};
 pub use crate::child::error::ChildClusterError;
+pub use crate::child::etcd::{EtcdClient, PORT as ETCD_PORT};
+pub use crate::child::ingress_certificate::IngressCertificate;
 pub use crate::child::jobs::{JobRef, JobRequest};
 pub use crate::child::kube_child_cluster::connect;
 pub use crate::child::node_requests::{CORDONED_BY_ANNOTATION, NODE_LABELS_ANNOTATION, NodeSettings};
@@ -52,6 +58,14 @@ pub trait ChildClusters: Send + Sync + 'static {
         key: &ClusterKey,
         credentials: &ClusterCredentials,
     ) -> Result<Arc<dyn ChildCluster>, ChildClusterError>;
+
+    /// Returns a client of the cluster's etcd members. The credentials contain their addresses. Fails if the credentials are
+    /// invalid.
+    fn etcd(
+        &self,
+        key: &ClusterKey,
+        members: &[(String, ClusterCredentials)],
+    ) -> Result<EtcdClient, ChildClusterError>;
 
     /// Stops the watches of a child cluster.
     fn disconnect(&self, key: &ClusterKey);
@@ -74,6 +88,9 @@ pub trait ChildCluster: Send + Sync + 'static {
     /// Retries immediately if the API server did not respond so far, because it probably responds now.
     /// [`Self::has_synced`] is false until the attempt is complete.
     fn resync(&self);
+
+    /// Starts to watch the workloads of Helm releases. [`Self::has_synced`] is false until they are listed.
+    fn watch_releases(&self);
 
     /// Returns one node of [`Self::cached_state`].
     fn cached_node(&self, name: &str) -> Observed<Option<Node>>;
@@ -147,6 +164,16 @@ pub trait ChildCluster: Send + Sync + 'static {
 
     /// Lists the Jobs that installed or removed add-ons, or are doing so.
     async fn addon_jobs(&self) -> Result<Vec<ExistingAddonJob>, ChildClusterError>;
+
+    /// Returns the certificate for ingresses; none if it does not exist.
+    async fn ingress_certificate(&self) -> Result<Option<IngressCertificate>, ChildClusterError>;
+
+    /// Writes the certificate for ingresses with its key, and the certificate of the authority that signed it.
+    async fn write_ingress_certificate(
+        &self,
+        certificate: &IssuedCertificate,
+        ca_pem: &str,
+    ) -> Result<(), ChildClusterError>;
 
     /// Lists the pods that a drain of the node has to evict: all except mirror pods, pods of a `DaemonSet`
     /// and finished pods.

@@ -1,5 +1,6 @@
 //! Reads the status of nodes.
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, NodeCondition};
 
 fn ready_condition(node: &Node) -> Option<&NodeCondition> {
@@ -10,6 +11,12 @@ fn ready_condition(node: &Node) -> Option<&NodeCondition> {
 /// "Unknown".
 pub fn is_ready(node: &Node) -> bool {
     ready_condition(node).is_some_and(|c| c.status == "True")
+}
+
+/// Returns since when the node is not Ready; none if it is Ready, or if its kubelet never reported.
+pub fn not_ready_since(node: &Node) -> Option<Timestamp> {
+    let condition = ready_condition(node).filter(|condition| condition.status != "True")?;
+    condition.last_transition_time.as_ref().map(|time| time.0)
 }
 
 /// Returns the reason why the node is not Ready, in the kubelet's words.

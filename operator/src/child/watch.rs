@@ -1,5 +1,7 @@
 //! Watches of a child cluster, and their last state.
 
+mod releases;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,12 +16,14 @@ use kube::core::PartialObjectMeta;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt};
 use seedbed_planner::Observed;
+use seedbed_workloads::Finding;
 use tokio::sync::Notify;
 
-use crate::child::{CachedState, ClusterKey, ObjectName};
+use crate::child::{CachedState, ClusterKey, ObjectName, workloads};
 use crate::kube_ext::response::api_message;
 use crate::runtime::Clock;
 use crate::runtime::broadcaster::Broadcaster;
+use releases::ReleaseState;
 
 /// Duration of an outage after which the last known values expire.
 const OUTAGE_GRACE_PERIOD: Duration = Duration::from_secs(30);
@@ -29,6 +33,11 @@ const PROBE_PERIOD: Duration = Duration::from_mins(1);
 /// Interval between probes of an unresponsive API server, which limits how late its first response is
 /// noticed.
 const RETRY_PERIOD: Duration = Duration::from_secs(1);
+/// Interval at which the cluster is searched for objects that nothing acts on. A watch for each of their kinds would cost
+/// more than it is worth.
+const WORKLOADS_PERIOD: Duration = Duration::from_mins(5);
+/// The same interval while there are such objects, because somebody may just add what is missing.
+const UNSUPPORTED_WORKLOADS_PERIOD: Duration = Duration::from_secs(30);
 /// Pause before a failed watch is restarted.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
 
@@ -98,6 +107,8 @@ pub(super) struct WatchState {
     nodes: Tracked<BTreeMap<String, Arc<Node>>>,
     coredns: Tracked<Option<Deployment>>,
     network_policies: Tracked<BTreeSet<ObjectName>>,
+    unsupported_workloads: Tracked<Vec<Finding>>,
+    pub(super) releases: ReleaseState,
     api_version: Tracked<String>,
 }
 
@@ -107,13 +118,19 @@ impl WatchState {
             nodes: self.nodes.value.clone().map(|nodes| nodes.into_values().collect()),
             coredns: self.coredns.value.clone(),
             network_policies: self.network_policies.value.clone().map(|names| names.into_iter().collect()),
+            unsupported_workloads: self.unsupported_workloads.value.clone(),
+            release_workloads: self.releases.observed(),
             api_version: self.api_version.value.clone(),
         }
     }
 
     /// Returns true if all objects were listed, or if the API server or a list failed.
     pub(super) fn has_synced(&self) -> bool {
-        let all_listed = self.nodes.attempted && self.coredns.attempted && self.network_policies.attempted;
+        let all_listed = self.nodes.attempted
+            && self.coredns.attempted
+            && self.network_policies.attempted
+            && self.unsupported_workloads.attempted
+            && self.releases.has_synced();
         self.api_version.attempted && (self.api_version.value.known().is_none() || all_listed)
     }
 
@@ -135,6 +152,8 @@ impl WatchState {
             self.nodes.expire(now),
             self.coredns.expire(now),
             self.network_policies.expire(now),
+            self.unsupported_workloads.expire(now),
+            self.releases.expire(now),
             self.api_version.expire(now),
         ];
         // If the whole API server is unreachable, no other value is known either.
@@ -142,6 +161,8 @@ impl WatchState {
             changed[0] |= self.nodes.invalidate(why);
             changed[1] |= self.coredns.invalidate(why);
             changed[2] |= self.network_policies.invalidate(why);
+            changed[3] |= self.unsupported_workloads.invalidate(why);
+            changed[4] |= self.releases.invalidate(why);
         }
         changed.contains(&true)
     }
@@ -176,6 +197,8 @@ impl ClusterWatcher {
                 () = self.watch_nodes() => {}
                 () = self.watch_coredns() => {}
                 () = self.watch_network_policies() => {}
+                () = self.check_workloads() => {}
+                () = self.watch_releases() => {}
             }
         }
     }
@@ -300,6 +323,27 @@ impl ClusterWatcher {
         .await;
     }
 
+    async fn check_workloads(&self) {
+        loop {
+            let result = workloads::find_unsupported(&self.client).await;
+            let now = self.clock.now();
+            let is_supported = !matches!(&result, Ok(found) if !found.is_empty());
+            let changed = {
+                let mut state = self.lock();
+                match result {
+                    Ok(found) => state.unsupported_workloads.set(found),
+                    Err(error) => {
+                        state.unsupported_workloads.fail(now, api_message(&error));
+                        state.expire(now)
+                    }
+                }
+            };
+            self.trigger_if(changed);
+            let period = if is_supported { WORKLOADS_PERIOD } else { UNSUPPORTED_WORKLOADS_PERIOD };
+            self.clock.sleep(period).await;
+        }
+    }
+
     /// Runs a watch forever. A failed watch is restarted with a list: a resumed watch would report nothing
     /// until an object changes, and its recovery would remain unnoticed.
     async fn watch<K, S>(
@@ -401,6 +445,7 @@ fn strip_deployment(mut deployment: Deployment) -> Deployment {
 mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
+    use seedbed_workloads::unready;
     use serde_json::{Value, json};
 
     use super::*;
@@ -464,6 +509,12 @@ mod tests {
             )),
             "/api/v1/nodes" => list("NodeList", json!([node("True", "2026-01-01T00:00:00Z")])),
             "/apis/apps/v1/namespaces/kube-system/deployments" => list("DeploymentList", json!([])),
+            "/apis/apps/v1/deployments" if request.query.contains("managed-by%3DHelm") => {
+                let annotations =
+                    json!({"meta.helm.sh/release-name": "a", "meta.helm.sh/release-namespace": "b"});
+                let metadata = json!({"namespace": "b", "name": "web", "annotations": annotations});
+                list("DeploymentList", json!([{"metadata": metadata}]))
+            }
             _ => list("PartialObjectMetadataList", json!([])),
         }
     }
@@ -562,6 +613,20 @@ mod tests {
         fixture.set_up(true);
         tokio::time::sleep(Duration::from_secs(5)).await;
         assert_eq!(fixture.cached().nodes.known().map(Vec::len), Some(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn workloads_of_releases_are_watched_if_needed() {
+        let fixture = Fixture::start();
+        fixture.set_up(true);
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        assert!(fixture.cached().release_workloads.known().is_none(), "the cluster has no add-ons");
+        fixture.state().releases.start();
+        assert!(!fixture.state().has_synced());
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        assert!(fixture.state().has_synced());
+        let workloads = fixture.cached().release_workloads.known().cloned().unwrap();
+        assert_eq!(unready(&workloads, "b", "a"), ["Deployment b/web has 0 of 1 replicas"]);
     }
 
     /// The watch of the nodes survives the outage, and would report nothing until a node changes.

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use seedbed_crds::DevCluster;
 use seedbed_pki::{CertificateAuthority, IssuedCertificate, Lifetime};
-use seedbed_planner::names;
+use seedbed_planner::allocation::Allocations;
+use seedbed_planner::{ipam, names};
 
-use crate::child::{ChildCluster, ChildClusters, ClusterCredentials, ClusterKey};
+use crate::child::{ChildCluster, ChildClusters, ClusterCredentials, ClusterKey, ETCD_PORT, EtcdClient};
 use crate::cluster_state::ClusterState;
 use crate::cluster_state::allocations::StoredAllocations;
 use crate::error::{ReconcileError, StepKind};
@@ -73,6 +74,31 @@ impl ChildClients {
         Ok(Some(self.child_clusters.cluster(&key(cluster), &access)?))
     }
 
+    /// Returns a client of the cluster's etcd; none before the cluster has control planes and keys.
+    pub async fn etcd_of(
+        &self,
+        cluster: &DevCluster,
+        stored: Option<&StoredAllocations>,
+    ) -> Result<Option<EtcdClient>, ReconcileError> {
+        let (Some(stored), Some(keys)) = (stored, self.state.pki(cluster).await?) else {
+            return Ok(None);
+        };
+        let lifetime = admin_lifetime(&*self.clock);
+        let client = admin_certificate(&keys.etcd_ca, lifetime)?;
+        let members: Vec<_> = control_plane_addresses(&metadata::name(cluster), &stored.allocations)
+            .map(|address| {
+                let credentials = ClusterCredentials {
+                    endpoint: format!("https://{address}:{ETCD_PORT}"),
+                    ca_pem: keys.etcd_ca.cert_pem.clone(),
+                    certificate_pem: client.cert_pem.clone(),
+                    key_pem: client.key_pem.clone(),
+                };
+                (address.to_string(), credentials)
+            })
+            .collect();
+        Ok(Some(self.child_clusters.etcd(&key(cluster), &members)?))
+    }
+
     /// Stops the watches of the cluster, because another API server now answers at its address.
     pub fn reset(&self, cluster: &DevCluster) {
         self.child_clusters.disconnect(&key(cluster));
@@ -96,10 +122,17 @@ fn key(cluster: &DevCluster) -> ClusterKey {
     ClusterKey { namespace: metadata::namespace(cluster), name: metadata::name(cluster) }
 }
 
-/// Returns the address of the cluster's API server, which is that of its first control plane; none before it
-/// is allocated.
+/// Returns the address of the cluster's API server; none before a control plane machine has an address.
 pub fn api_server_address(cluster: &str, stored: Option<&StoredAllocations>) -> Option<Ipv4Addr> {
-    stored?.allocations.machines.get(&names::control_plane(cluster, 0)).map(|m| m.ip)
+    let allocations = &stored?.allocations;
+    control_plane_addresses(cluster, allocations).next()?;
+    Some(ipam::api_server_address(&allocations.node_cidr))
+}
+
+fn control_plane_addresses(cluster: &str, allocations: &Allocations) -> impl Iterator<Item = Ipv4Addr> {
+    let prefix = names::control_plane_prefix(cluster);
+    let is_control_plane = move |name: &str| names::machine_index(name, &prefix).is_some();
+    allocations.machines.iter().filter(move |(name, _)| is_control_plane(name)).map(|(_, machine)| machine.ip)
 }
 
 /// Returns the lifetime of an administrator's certificate that is issued now.

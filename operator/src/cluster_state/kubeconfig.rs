@@ -17,7 +17,7 @@ use crate::cluster_state::allocations::StoredAllocations;
 use crate::cluster_state::{ClusterState, pki, secrets};
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
-use crate::render::ClusterPlan;
+use crate::render::shared_endpoint;
 
 /// Key of the kubeconfig in its Secret, as in Cluster API.
 const KEY: &str = "value";
@@ -46,7 +46,8 @@ impl ClusterState {
         let keys = self.pki(cluster).await?;
         let ca = keys.as_ref().map(|keys| &keys.ca);
         let now = self.clock.now().as_second();
-        let is_current = secret.is_some_and(|secret| is_current(&secret, address, ca, now));
+        let url = server_url(cluster, address);
+        let is_current = secret.is_some_and(|secret| is_current(&secret, &url, ca, now));
         if is_current {
             self.kubeconfigs.insert(&uid, address, elapsed);
         }
@@ -70,6 +71,11 @@ impl ClusterState {
     }
 }
 
+/// Returns the URL at which users reach the API server.
+fn server_url(cluster: &DevCluster, address: Ipv4Addr) -> String {
+    shared_endpoint(cluster.spec.control_plane_endpoint.as_ref(), address).url()
+}
+
 fn new_secret(
     cluster: &DevCluster,
     address: Ipv4Addr,
@@ -78,7 +84,7 @@ fn new_secret(
 ) -> Result<Secret, ReconcileError> {
     let name = metadata::name(cluster);
     let config = Kubeconfig {
-        server: ClusterPlan::endpoint(address).url(),
+        server: server_url(cluster, address),
         ca_pem: ca.cert_pem.clone(),
         credentials: Credentials::Certificate(admin_certificate(ca, lifetime)?),
         context: format!("{}-{name}", metadata::namespace(cluster)),
@@ -92,8 +98,7 @@ fn new_secret(
 }
 
 /// Returns true if the kubeconfig can be used. The CA is not compared while the cluster's keys are missing.
-fn is_current(secret: &Secret, address: Ipv4Addr, ca: Option<&CertificateAuthority>, now: i64) -> bool {
-    let url = ClusterPlan::endpoint(address).url();
+fn is_current(secret: &Secret, url: &str, ca: Option<&CertificateAuthority>, now: i64) -> bool {
     let Some((server, ca_pem, lifetime)) = read(secret) else {
         return false;
     };
@@ -127,13 +132,18 @@ mod tests {
         let (now, year) = (1_800_000_000, 365 * 24 * 3600);
         let [ca, other] = [(); 2].map(|()| ClusterPki::generate(now).unwrap().ca);
         let lifetime = Lifetime::starting(now, Duration::from_hours(365 * 24));
-        let address = Ipv4Addr::new(10, 64, 0, 10);
-        let secret = new_secret(&new_cluster(), address, &ca, lifetime).unwrap();
-        assert!(is_current(&secret, address, Some(&ca), now));
-        assert!(is_current(&secret, address, None, now));
-        assert!(!is_current(&secret, address, Some(&ca), now + year * 3 / 4), "it expires soon");
-        assert!(!is_current(&secret, address, Some(&other), now), "the keys were recreated");
-        assert!(!is_current(&secret, Ipv4Addr::new(10, 64, 1, 10), Some(&ca), now), "another address");
-        assert!(!is_current(&Secret::default(), address, Some(&ca), now));
+        let mut cluster = new_cluster();
+        let address = Ipv4Addr::new(10, 64, 0, 2);
+        let secret = new_secret(&cluster, address, &ca, lifetime).unwrap();
+        let url = "https://10.64.0.2:6443";
+        assert!(is_current(&secret, url, Some(&ca), now));
+        assert!(is_current(&secret, url, None, now));
+        assert!(!is_current(&secret, url, Some(&ca), now + year * 3 / 4), "it expires soon");
+        assert!(!is_current(&secret, url, Some(&other), now), "the keys were recreated");
+        assert!(!is_current(&secret, "https://10.64.1.2:6443", Some(&ca), now), "another address");
+        assert!(!is_current(&Secret::default(), url, Some(&ca), now));
+        cluster.spec.control_plane_endpoint = Some("api.example.com".to_owned());
+        let named = new_secret(&cluster, address, &ca, lifetime).unwrap();
+        assert!(is_current(&named, "https://api.example.com:6443", Some(&ca), now));
     }
 }

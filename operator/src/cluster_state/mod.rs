@@ -5,6 +5,7 @@
 
 pub mod access;
 pub mod allocations;
+mod ingress_ca;
 pub mod kubeconfig;
 pub mod node_cidrs;
 pub mod pki;
@@ -17,7 +18,7 @@ use std::time::Duration;
 
 use kube::Client;
 use seedbed_crds::{DeletionPolicy, DevCluster};
-use seedbed_pki::ClusterPki;
+use seedbed_pki::{CertificateAuthority, ClusterPki};
 use seedbed_planner::allocation::Allocations;
 
 use crate::error::{ReconcileError, StepKind};
@@ -44,6 +45,8 @@ pub struct ClusterState {
     kubeconfigs: TtlCache<Ipv4Addr>,
     /// The deletion policy that the owner references of the Secrets match, by the cluster's UID.
     secret_owners: TtlCache<DeletionPolicy>,
+    /// The certificate authority for ingresses, by its namespace.
+    ingress_ca: TtlCache<Arc<CertificateAuthority>>,
     /// Node CIDRs that are in use on the hosts.
     pub node_cidrs: NodeCidrRegistry,
 }
@@ -59,6 +62,7 @@ impl ClusterState {
             pki_locks: KeyedMutex::default(),
             kubeconfigs: TtlCache::default(),
             secret_owners: TtlCache::with_ttl(Duration::from_hours(1)),
+            ingress_ca: TtlCache::default(),
             node_cidrs: NodeCidrRegistry::default(),
         }
     }
@@ -191,6 +195,17 @@ impl ClusterState {
             self.pki.insert(&uid, pki, self.clock.elapsed());
         }
         Ok(())
+    }
+
+    /// Returns the certificate authority for ingresses in this namespace, and creates it if it does not exist.
+    pub async fn ingress_ca(&self, namespace: &str) -> Result<Arc<CertificateAuthority>, ReconcileError> {
+        if let Some(ca) = self.ingress_ca.get(namespace, self.clock.elapsed()) {
+            return Ok(ca);
+        }
+        let now = self.clock.now().as_second();
+        let ca = Arc::new(ingress_ca::load_or_create(&self.client, namespace, now).await?);
+        self.ingress_ca.insert(namespace, ca.clone(), self.clock.elapsed());
+        Ok(ca)
     }
 
     /// Removes everything that is cached for a deleted cluster.

@@ -15,10 +15,26 @@ pub fn host_capacity(info: &HostInfo, spec: &HypervisorHostSpec) -> HostCapacity
     }
 }
 
-/// Returns the memory and disk size of a machine.
+/// Returns the memory of a machine and the size of all its disks.
 pub fn resource_request(machine: &MachineResources) -> ResourceRequest {
+    let extra = machine.extra_disks.iter().filter_map(|disk| disk.size.bytes());
     ResourceRequest {
         memory_bytes: machine.memory.bytes().unwrap_or(0),
-        disk_bytes: machine.disk.bytes().unwrap_or(0),
+        disk_bytes: extra.fold(machine.disk.bytes().unwrap_or(0), u64::saturating_add),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn request_includes_extra_disks() {
+        let disks = json!([{"name": "a", "size": "2Gi"}, {"name": "b", "size": "512Mi"}]);
+        let machine = json!({"cpus": 2, "memory": "3Gi", "disk": "20Gi", "extraDisks": disks});
+        let request = resource_request(&serde_json::from_value(machine).unwrap());
+        assert_eq!(request, ResourceRequest { memory_bytes: 3 << 30, disk_bytes: (22 << 30) + (512 << 20) });
     }
 }

@@ -23,7 +23,7 @@ pub struct Args {
     /// Format of the logs. `RUST_LOG` filters them.
     #[arg(long, value_enum, default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
-    /// Namespace of the Lease for leader election.
+    /// Namespace of the Lease for leader election, and of the certificate authority for ingresses.
     #[arg(long, value_name = "NAMESPACE", default_value = "seedbed-system")]
     pub lease_namespace: String,
     /// Name of the Lease for leader election.

@@ -152,7 +152,11 @@ fn services(
     health: Arc<Health>,
     args: &Args,
 ) -> Services {
-    let settings = Settings { concurrency: args.concurrency, ..Settings::default() };
+    let settings = Settings {
+        namespace: args.lease_namespace.clone(),
+        concurrency: args.concurrency,
+        ..Settings::default()
+    };
     let tasks: Arc<dyn Tasks> = Arc::new(TokioTasks);
     let (host_metrics, host_clock) = (metrics.clone(), clock.clone());
     let hosts = HostCache::new(tasks.clone(), move |host| {

@@ -57,6 +57,7 @@ impl ThrottledStatus for DevMachine {
         old.bootstrap != new.bootstrap
             // Other machines depend on what this one holds on the host.
             || old.provider_id != new.provider_id
+            || old.shutdown_started_at != new.shutdown_started_at
             || old.drain_started_at != new.drain_started_at
             || summary_of(&old.conditions) != summary_of(&new.conditions)
     }
@@ -225,6 +226,7 @@ fn event_type(condition: &Condition) -> EventType {
         Reason::ReleaseNotFound,
         Reason::RequestRejected,
         Reason::StoragePoolUnusable,
+        Reason::WorkloadsNotSupported,
     ];
     if condition.status != "True" && alarming.iter().any(|r| r.as_str() == condition.reason) {
         EventType::Warning

@@ -28,7 +28,9 @@ pub struct ClusterPlan {
     service_cidr: Ipv4Net,
     dns_domain: String,
     cert_sans: Vec<String>,
-    /// CNI plugin that Seedbed installs.
+    /// The user's name or address for the API server.
+    endpoint_host: Option<String>,
+    /// CNI plugin.
     pub cni: CniType,
     patches: Vec<KubeadmPatch>,
     /// Timing profile of the components.
@@ -91,6 +93,7 @@ impl ClusterPlan {
             service_cidr: range("spec.network.serviceCIDR", &spec.network.service_cidr)?,
             dns_domain: spec.network.dns_domain.clone(),
             cert_sans: spec.api_server.iter().flat_map(|a| a.extra_sans.clone()).collect(),
+            endpoint_host: spec.control_plane_endpoint.clone(),
             cni: spec.cni.type_,
             patches: spec.kubeadm.clone().unwrap_or_default().patches,
             timing: match timing {
@@ -116,14 +119,16 @@ impl ClusterPlan {
 
     /// Returns the input for kubeadm's documents.
     pub fn input(&self, api_server: Ipv4Addr) -> ClusterInput {
+        // kubeadm adds the endpoint's host to the certificate, but the operator connects to the address.
+        let address = self.endpoint_host.iter().map(|_| api_server.to_string());
         ClusterInput {
             name: self.name.clone(),
             kubernetes_version: self.version.clone(),
-            endpoint: Self::endpoint(api_server),
+            endpoint: self.shared_endpoint(api_server),
             pod_cidr: self.pod_cidr,
             service_cidr: self.service_cidr,
             dns_domain: self.dns_domain.clone(),
-            cert_sans: self.cert_sans.clone(),
+            cert_sans: self.cert_sans.iter().cloned().chain(address).collect(),
             allocate_node_cidrs: self.cni != CniType::Bridge,
             shares_kernel: self.has_containers,
         }
@@ -143,18 +148,24 @@ impl ClusterPlan {
         registry.collect()
     }
 
-    /// Returns the endpoint of the API server.
+    /// Returns the endpoint at which the operator reaches the API server.
     pub fn endpoint(api_server: Ipv4Addr) -> Endpoint {
         Endpoint { host: api_server.to_string(), port: API_PORT }
     }
 
-    /// Returns the pod network that Seedbed configures on the nodes; none if the user installs a CNI plugin.
+    /// Returns the endpoint at which the cluster's nodes reach the API server.
+    pub fn shared_endpoint(&self, api_server: Ipv4Addr) -> Endpoint {
+        shared_endpoint(self.endpoint_host.as_ref(), api_server)
+    }
+
+    /// Returns the pod network that Seedbed configures on the nodes; none if Helm or the user installs another one.
     pub fn bridge(&self, node_cidr: Ipv4Net) -> Result<Option<BridgeNetwork>, CniError> {
         match self.cni {
-            CniType::None => Ok(None),
+            CniType::None | CniType::Flannel | CniType::Cilium | CniType::Calico => Ok(None),
             CniType::Bridge => {
                 let host_indices = ipam::FIRST_HOST_INDEX..=ipam::max_host_index(&node_cidr, &self.pod_cidr);
-                BridgeNetwork::new(self.pod_cidr, node_cidr, ipam::POD_PREFIX_LEN, host_indices).map(Some)
+                let (pods, services) = (self.pod_cidr, self.service_cidr);
+                BridgeNetwork::new(pods, services, node_cidr, ipam::POD_PREFIX_LEN, host_indices).map(Some)
             }
         }
     }
@@ -173,6 +184,11 @@ impl ClusterPlan {
     pub fn dns_zone(&self) -> String {
         names::dns_zone(&self.namespace, &self.name)
     }
+}
+
+/// Returns the endpoint at which nodes and users reach the API server. `host` is `spec.controlPlaneEndpoint`.
+pub fn shared_endpoint(host: Option<&String>, api_server: Ipv4Addr) -> Endpoint {
+    Endpoint { host: host.cloned().unwrap_or_else(|| api_server.to_string()), port: API_PORT }
 }
 
 /// Returns the pool's patches.

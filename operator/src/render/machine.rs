@@ -1,7 +1,5 @@
 //! Renders the cloud-init volume and the kubeadm job of a machine.
 
-use std::net::Ipv4Addr;
-
 use ipnet::Ipv4Net;
 use seedbed_crds::{DevCluster, NodeFile, NodePool, NodeTaint};
 use seedbed_guest_agent::GuestFile;
@@ -14,7 +12,7 @@ use seedbed_pki::ClusterPki;
 use seedbed_pki::token::BootstrapToken;
 use seedbed_planner::allocation::MachineAllocation;
 use seedbed_planner::machine_template::FileContents;
-use seedbed_planner::names;
+use seedbed_planner::{ipam, names};
 
 use crate::render::cluster::{ClusterPlan, pool_patches};
 
@@ -104,36 +102,54 @@ impl MachinePlan<'_> {
         token: BootstrapToken,
         contents: &FileContents,
     ) -> Result<JobFiles, RenderError> {
+        let api_server = ipam::api_server_address(&self.node_cidr);
         let taints = self.object.spec.control_plane.node_taints.as_deref();
         let rendered = config::render_init(&InitInput {
-            cluster: self.cluster.input(self.allocation.ip),
+            cluster: self.cluster.input(api_server),
             node: self.node(taints),
             bootstrap_token: token,
             token_ttl_seconds: TOKEN_TTL_SECONDS,
             timing: self.cluster.timing,
             patches: self.cluster.patches(),
         })?;
-        Ok(job::init(rendered, pki, &self.cluster.objects(), &self.machine(contents)?)?)
+        Ok(job::init(rendered, pki, &self.cluster.objects(), &self.control_plane(contents)?)?)
+    }
+
+    /// Renders the job that adds this machine to the control plane of the cluster.
+    pub fn join_control_plane(
+        &self,
+        pki: &ClusterPki,
+        token: BootstrapToken,
+        contents: &FileContents,
+    ) -> Result<JobFiles, RenderError> {
+        let taints = self.object.spec.control_plane.node_taints.as_deref();
+        let input = JoinInput { is_control_plane: true, ..self.join_input(taints, &pki.ca.cert_pem, token) };
+        Ok(job::join_control_plane(config::render_join(&input)?, pki, &self.control_plane(contents)?)?)
     }
 
     /// Renders the job that joins this machine to the cluster as a worker.
     pub fn join(
         &self,
-        api_server: Ipv4Addr,
         ca_pem: &str,
         token: BootstrapToken,
         contents: &FileContents,
     ) -> Result<JobFiles, RenderError> {
-        let rendered = config::render_join(&JoinInput {
-            node: self.node(Some(self.pool.map_or(&[], |p| &p.spec.node_taints))),
-            endpoint: ClusterPlan::endpoint(api_server),
+        let taints: &[NodeTaint] = self.pool.map_or(&[], |p| &p.spec.node_taints);
+        let rendered = config::render_join(&self.join_input(Some(taints), ca_pem, token))?;
+        Ok(job::join(rendered, &self.machine(contents)?)?)
+    }
+
+    fn join_input(&self, taints: Option<&[NodeTaint]>, ca_pem: &str, token: BootstrapToken) -> JoinInput {
+        JoinInput {
+            node: self.node(taints),
+            is_control_plane: false,
+            endpoint: self.cluster.shared_endpoint(ipam::api_server_address(&self.node_cidr)),
             ca_pem: ca_pem.to_owned(),
             bootstrap_token: token,
             timing: self.cluster.timing,
             patches: self.cluster.patches(),
             pool_patches: self.pool.map(pool_patches).unwrap_or_default(),
-        })?;
-        Ok(job::join(rendered, &self.machine(contents)?)?)
+        }
     }
 
     /// Returns the files of the cluster and the pool.
@@ -151,6 +167,11 @@ impl MachinePlan<'_> {
         }
     }
 
+    fn control_plane(&self, contents: &FileContents) -> Result<Machine, RenderError> {
+        let virtual_ip = Some(ipam::api_server_address(&self.node_cidr));
+        Ok(Machine { virtual_ip, ..self.machine(contents)? })
+    }
+
     fn machine(&self, contents: &FileContents) -> Result<Machine, RenderError> {
         let spec = &self.object.spec;
         let commands = |of_cluster: &[String], of_pool: fn(&NodePool) -> &Vec<String>| {
@@ -163,6 +184,7 @@ impl MachinePlan<'_> {
         Ok(Machine {
             hostname: self.name.to_owned(),
             address: self.allocation.ip.into(),
+            virtual_ip: None,
             files: self.files().map(|f| file(f, contents)).collect::<Result<_, _>>()?,
             network,
             containerd: self.cluster.containerd(spec.containerd.as_ref()),

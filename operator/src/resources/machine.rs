@@ -13,11 +13,14 @@ use crate::resources::conditions::HasConditions;
 /// Returns the control plane machines among the machines of a cluster, in the order in which they are upgraded.
 pub fn control_planes(machines: &[DevMachine]) -> Vec<&DevMachine> {
     let mut found: Vec<_> = machines.iter().filter(|m| m.spec.role == MachineRole::ControlPlane).collect();
-    found.sort_by_key(|m| {
-        let prefix = names::control_plane_prefix(&m.spec.cluster_ref.name);
-        (names::machine_index(&m.name_any(), &prefix), m.name_any())
-    });
+    found.sort_by_key(|m| (control_plane_index(m), m.name_any()));
     found
+}
+
+/// Returns the index in the name of a control plane machine.
+pub fn control_plane_index(machine: &DevMachine) -> Option<u32> {
+    let prefix = names::control_plane_prefix(&machine.spec.cluster_ref.name);
+    names::machine_index(&machine.name_any(), &prefix)
 }
 
 /// Returns true if the machine has an allocation. From then on, it holds memory and disk space of its host.

@@ -2,6 +2,7 @@
 
 use seedbed_crds::DevMachine;
 use seedbed_crds::conditions::{Reason, condition};
+use seedbed_planner::machine::Outage;
 
 use crate::kube_ext::metadata;
 use crate::resources::conditions::HasConditions;
@@ -13,8 +14,10 @@ pub struct WorkerReadiness {
     pub total: i32,
     /// Number of Ready workers.
     pub ready: i32,
-    /// Names of the others, sorted.
+    /// Names of the others, sorted, without those of `outages`.
     others: Vec<String>,
+    /// The workers that a user halted, suspended or isolated, sorted by name.
+    outages: Vec<(String, Outage)>,
     /// The reason why their state is unknown, if that is true for all of the others.
     unknown: Option<Reason>,
 }
@@ -22,21 +25,37 @@ pub struct WorkerReadiness {
 impl WorkerReadiness {
     /// Counts the machines.
     pub fn new<'a>(machines: impl IntoIterator<Item = &'a DevMachine>) -> Self {
-        let (ready, mut others): (Vec<_>, Vec<_>) = machines.into_iter().partition(|m| machine::is_ready(m));
-        others.sort_by_key(|machine| metadata::name(*machine));
+        let (ready, mut not_ready): (Vec<_>, Vec<_>) =
+            machines.into_iter().partition(|m| machine::is_ready(m));
+        not_ready.sort_by_key(|machine| metadata::name(*machine));
+        let total = ready.len() + not_ready.len();
+        let (mut others, mut outages) = (Vec::new(), Vec::new());
+        for machine in not_ready {
+            match Outage::of(&machine.spec) {
+                Some(outage) => outages.push((metadata::name(machine), outage)),
+                None => others.push(machine),
+            }
+        }
         let unknown: Option<Vec<Reason>> = others.iter().map(|machine| unknown_reason(machine)).collect();
         let count = |workers: usize| i32::try_from(workers).unwrap_or(i32::MAX);
         Self {
-            total: count(ready.len() + others.len()),
+            total: count(total),
             ready: count(ready.len()),
             unknown: unknown.and_then(|reasons| reasons.first().copied()),
             others: others.into_iter().map(metadata::name).collect(),
+            outages,
         }
     }
 
     /// Returns true if `desired` workers exist and all are Ready.
     pub fn are_ready(&self, desired: i32) -> bool {
-        self.ready >= desired && self.others.is_empty()
+        self.ready >= desired && self.others.is_empty() && self.outages.is_empty()
+    }
+
+    /// Returns the reason why workers are not Ready if a user wants that for all of them, and `desired` workers exist.
+    pub fn outage(&self, desired: i32) -> Option<Reason> {
+        let (_, outage) = self.outages.first()?;
+        (self.total >= desired && self.others.is_empty()).then_some(outage.reason)
     }
 
     /// Returns the reason why it is unknown whether `desired` workers are Ready; none if it is known.
@@ -48,11 +67,13 @@ impl WorkerReadiness {
     pub fn message(&self, desired: i32) -> String {
         let ready = self.ready;
         let others = self.others.join(", ");
-        match self.unknown {
+        let summary = match self.unknown {
             _ if self.others.is_empty() => format!("{ready} of {desired} workers are Ready"),
             None => format!("{ready} of {desired} workers are Ready; not Ready: {others}"),
             Some(_) => format!("{ready} of {desired} workers are known to be Ready; unknown: {others}"),
-        }
+        };
+        let outages = self.outages.iter().map(|(name, outage)| format!("{name} is {}", outage.message));
+        [summary].into_iter().chain(outages).collect::<Vec<_>>().join("; ")
     }
 }
 
@@ -64,6 +85,7 @@ fn unknown_reason(worker: &DevMachine) -> Option<Reason> {
 
 #[cfg(test)]
 mod tests {
+    use seedbed_crds::DesiredPowerState;
     use serde_json::json;
 
     use super::*;
@@ -101,6 +123,24 @@ mod tests {
         assert_eq!(workers.unknown(3), None);
         let one_stopped = [worker("a", "Unknown", "HostUnreachable"), worker("b", "False", "NotRunning")];
         assert_eq!(WorkerReadiness::new(&one_stopped).unknown(2), None);
+    }
+
+    #[test]
+    fn worker_that_a_user_halted_is_no_failure() {
+        let mut halted = worker("b", "False", "Halted");
+        halted.spec.power_state = DesiredPowerState::Halted;
+        let machines = [worker("a", "True", "AsExpected"), halted.clone()];
+        let workers = WorkerReadiness::new(&machines);
+        assert_eq!(workers.message(2), "1 of 2 workers are Ready; b is halted by spec.powerState");
+        assert_eq!((workers.outage(2), workers.are_ready(1)), (Some(Reason::Halted), false));
+        assert_eq!(workers.outage(3), None, "a worker is missing");
+        let machines = [worker("a", "False", "NodeNotReady"), halted];
+        let workers = WorkerReadiness::new(&machines);
+        assert_eq!(
+            workers.message(2),
+            "0 of 2 workers are Ready; not Ready: a; b is halted by spec.powerState"
+        );
+        assert_eq!(workers.outage(2), None);
     }
 
     #[test]

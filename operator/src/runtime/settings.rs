@@ -5,6 +5,8 @@ use std::time::Duration;
 /// Settings that controllers use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
+    /// Namespace of the operator's own objects.
+    pub namespace: String,
     /// Number of concurrent reconciles for each kind.
     pub concurrency: u16,
     /// Timeout of a request to a child cluster.
@@ -16,6 +18,7 @@ pub struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
+            namespace: "seedbed-system".to_owned(),
             concurrency: 16,
             child_request_timeout: Duration::from_secs(10),
             upload_timeout: Duration::from_hours(1),

@@ -1,6 +1,7 @@
 //! Test doubles: a virtual clock, fixed randomness, a host for uploads, and a client with custom
 //! responses. Also objects of the API, and the rules by which kstatus reads them.
 
+mod empty_host;
 mod host;
 pub mod kstatus;
 pub mod objects;
@@ -16,6 +17,7 @@ use serde_json::{Value, json};
 use tower::BoxError;
 
 use crate::runtime::{Clock, Randomness, VirtualClock};
+pub use crate::testing::empty_host::empty_host;
 pub use crate::testing::host::TransferHost;
 
 /// Returns a clock that follows tokio's. The test has to pause tokio's time.

@@ -1,6 +1,7 @@
 //! Bootstrap jobs: `kubeadm init` and `kubeadm join`.
 
 use std::net::Ipv4Addr;
+use std::sync::Weak;
 use std::time::Duration;
 
 use jiff::SignedDuration;
@@ -10,6 +11,7 @@ use seedbed_kubeadm::job::DONE_MARKER;
 use seedbed_simulated_apiserver::ApiServer;
 
 use crate::control_plane::{Cluster, Manifests};
+use crate::etcd::Etcd;
 use crate::job::{self, KubeadmJob, NodeSpec};
 use crate::machines::{Boot, SimulatedMachines};
 use crate::{cluster, guest_info};
@@ -24,6 +26,8 @@ struct Join {
     server: Ipv4Addr,
     credentials: (String, String),
     ca: Vec<u8>,
+    /// The files of a machine that becomes part of the control plane.
+    files: Option<Vec<GuestFile>>,
     deadline: jiff::Timestamp,
     /// Whether the script leaves the file that makes later jobs skip `kubeadm join`.
     leaves_marker: bool,
@@ -47,7 +51,8 @@ impl SimulatedMachines {
     /// Runs the job that the kubeadm documents describe.
     pub(crate) fn start_bootstrap(&self, boot: Boot, job: &StartedJob, fails: bool) {
         let token = job.token.clone();
-        match job::read(job) {
+        let host = self.0.host.get().and_then(Weak::upgrade);
+        match job::read(job, &|client, name| host.as_ref()?.resolve(client, name)) {
             Ok(KubeadmJob::Init { node, version, address, token: join_token, configuration, files }) => {
                 // Resets what an earlier attempt left.
                 self.with_disk(&boot, |disk| {
@@ -60,7 +65,7 @@ impl SimulatedMachines {
                     Init { boot, token, node, version, address, join_token, configuration, files, fails };
                 self.after(self.timing().api_server, move |machines| machines.init(init));
             }
-            Ok(KubeadmJob::Join { node, server, token: credentials, ca }) => {
+            Ok(KubeadmJob::Join { node, server, token: credentials, ca, files }) => {
                 if self.with_disk(&boot, |disk| disk.skips_join) == Some(true) {
                     self.with_disk(&boot, |disk| disk.os.finish_job(&token, 0));
                     return;
@@ -75,6 +80,7 @@ impl SimulatedMachines {
                     server,
                     credentials,
                     ca,
+                    files,
                     deadline,
                     leaves_marker,
                     fails,
@@ -113,8 +119,11 @@ impl SimulatedMachines {
         let process = self.next_process();
         let is_on = self.with_disk(&boot, |disk| {
             disk.os.log(&token, "seedbed: phase kubeadm\n");
+            let member = node.member_address(address);
             let cluster = Cluster {
                 address,
+                member,
+                etcd: Etcd::new(member),
                 api,
                 files,
                 is_serving: true,
@@ -190,8 +199,19 @@ impl SimulatedMachines {
         // A disk that was a node before keeps its kubelet.
         let kubelet = self.with_disk(&join.boot, |disk| disk.kubelet.get_or_insert(of_cluster).clone());
         let Some(kubelet) = kubelet else { return };
+        let manifests = match self.join_control_plane(&join) {
+            Ok(manifests) => manifests,
+            Err(why) => {
+                self.with_disk(&join.boot, |disk| {
+                    disk.os
+                        .log(&join.token, &format!("error execution phase control-plane-join/etcd: {why}\n"));
+                    disk.os.finish_job(&join.token, 1);
+                });
+                return;
+            }
+        };
         let registered = self.with_api(join.server, |store, now| {
-            cluster::register_node(store, &join.node, None, &kubelet, now);
+            cluster::register_node(store, &join.node, manifests.as_ref(), &kubelet, now);
         });
         if registered.is_none() {
             return self.join(join);
@@ -207,5 +227,35 @@ impl SimulatedMachines {
             disk.os.finish_job(&join.token, 0);
         });
         self.report_ready(&join.boot);
+    }
+
+    /// Starts etcd and the API server of a machine that becomes part of the control plane, and returns its manifests.
+    fn join_control_plane(&self, join: &Join) -> Result<Option<Manifests>, String> {
+        let Some(files) = join.files.clone() else {
+            return Ok(None);
+        };
+        let existing = self.lock().cluster_at(join.server).cloned();
+        let existing = existing.ok_or("the API server does not respond")?;
+        let member = join.node.member_address(join.server);
+        let process = self.next_process();
+        if !existing.etcd.add(member) {
+            return Err(format!("member {member} has already been bootstrapped"));
+        }
+        let manifests = existing.running_manifests.clone();
+        self.with_disk(&join.boot, |disk| {
+            disk.cluster = Some(Cluster {
+                member,
+                api: existing.api.restarted(&manifests.version, manifests.emulated.as_deref()),
+                files,
+                is_serving: true,
+                process,
+                manifests: manifests.clone(),
+                is_stopped: false,
+                upgraded_by: None,
+                ..existing
+            });
+            guest_info::publish(disk, self.0.timers.now());
+        });
+        Ok(Some(manifests))
     }
 }

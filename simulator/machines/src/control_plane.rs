@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use seedbed_guest_agent::GuestFile;
 use seedbed_simulated_apiserver::{ApiServer, Store};
 
+use crate::etcd::Etcd;
 use crate::job;
 use crate::machines::{Boot, SimulatedMachines};
 use crate::{cluster, pod_controllers};
@@ -19,7 +20,11 @@ const RESTART_INTERVAL: Duration = Duration::from_secs(1);
 /// A cluster, as stored on the disk of its control plane machine.
 #[derive(Clone)]
 pub(crate) struct Cluster {
+    /// The address of the API server, which all control planes of the cluster share.
     pub(crate) address: Ipv4Addr,
+    /// The address of the machine itself, as a member of etcd.
+    pub(crate) member: Ipv4Addr,
+    pub(crate) etcd: Etcd,
     pub(crate) api: ApiServer,
     /// Files that the bootstrap job wrote, including the CA.
     pub(crate) files: Vec<GuestFile>,
@@ -73,14 +78,14 @@ impl SimulatedMachines {
     pub fn api(&self, address: Ipv4Addr) -> Option<ApiServer> {
         let state = self.lock();
         let cluster = state.cluster_at(address)?;
-        cluster.is_serving.then(|| cluster.api.clone())
+        (cluster.is_serving && state.has_quorum(&cluster.etcd)).then(|| cluster.api.clone())
     }
 
     /// Returns the number of the process that answers at an address. Connections to any other process are dead.
     pub fn api_server_process(&self, address: Ipv4Addr) -> Option<u64> {
         let state = self.lock();
         let cluster = state.cluster_at(address)?;
-        cluster.is_serving.then_some(cluster.process)
+        (cluster.is_serving && state.has_quorum(&cluster.etcd)).then_some(cluster.process)
     }
 
     pub(crate) fn next_process(&self) -> u64 {
@@ -100,7 +105,8 @@ impl SimulatedMachines {
         let state = self.lock();
         let cluster = state.cluster_at(address)?;
         let manifests = cluster.running_manifests.clone();
-        cluster.is_serving.then_some((manifests.version, manifests.emulated))
+        (cluster.is_serving && state.has_quorum(&cluster.etcd))
+            .then_some((manifests.version, manifests.emulated))
     }
 
     /// Restarts the API server from the manifests on disk and then calls `then`. Like the kubelet, this continues even

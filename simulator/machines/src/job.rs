@@ -15,6 +15,7 @@ pub(crate) enum KubeadmJob {
     Init {
         node: NodeSpec,
         version: String,
+        /// The address of the API server.
         address: Ipv4Addr,
         /// ID and secret of the initial bootstrap token.
         token: Option<(String, String)>,
@@ -30,6 +31,8 @@ pub(crate) enum KubeadmJob {
         token: (String, String),
         /// The trusted CA certificate (PEM).
         ca: Vec<u8>,
+        /// All files of the job if the node becomes part of the control plane.
+        files: Option<Vec<GuestFile>>,
     },
 }
 
@@ -41,8 +44,18 @@ pub(crate) struct NodeSpec {
     pub(crate) taints: Value,
 }
 
+impl NodeSpec {
+    /// Returns the address with which a control plane node is a member of etcd.
+    pub(crate) fn member_address(&self, api_server: Ipv4Addr) -> Ipv4Addr {
+        self.address.as_ref().and_then(|address| address.parse().ok()).unwrap_or(api_server)
+    }
+}
+
+/// Finds the address of a DNS name for the machine with the first address.
+pub(crate) type Resolver<'a> = &'a dyn Fn(Ipv4Addr, &str) -> Option<Ipv4Addr>;
+
 /// Parses the kubeadm documents of a job. An error names what is missing or not simulated.
-pub(crate) fn read(job: &StartedJob) -> Result<KubeadmJob, String> {
+pub(crate) fn read(job: &StartedJob, resolve: Resolver) -> Result<KubeadmJob, String> {
     let file = job.files.iter().find(|file| file.path.ends_with("/kubeadm.yaml"));
     let documents = documents_of(&file.ok_or("kubeadm.yaml is missing")?.content)?;
     let written = |kind: &str| documents.iter().find(|(_, document)| document["kind"] == kind);
@@ -50,10 +63,11 @@ pub(crate) fn read(job: &StartedJob) -> Result<KubeadmJob, String> {
     if let Some(init) = of("InitConfiguration") {
         let (configuration, cluster) =
             written("ClusterConfiguration").ok_or("kubeadm.yaml has no ClusterConfiguration")?;
+        let node = node(init)?;
         return Ok(KubeadmJob::Init {
-            node: node(init)?,
             version: text(&cluster["kubernetesVersion"]).ok_or("kubernetesVersion is missing")?,
-            address: address(&init["localAPIEndpoint"]["advertiseAddress"])?,
+            address: address(&cluster["controlPlaneEndpoint"], &node, resolve)?,
+            node,
             token: text(&init["bootstrapTokens"][0]["token"]).and_then(|t| split(&t)),
             configuration: configuration.clone(),
             files: ca(&job.files).map(|_| job.files.clone()).ok_or("ca.crt is missing")?,
@@ -68,12 +82,11 @@ pub(crate) fn read(job: &StartedJob) -> Result<KubeadmJob, String> {
         .and_then(|file| documents_of(&file.content).ok()?.into_iter().next())
         .map(|(_, document)| document)
         .ok_or("the discovery file is missing")?;
-    let server = text(&discovery["clusters"][0]["cluster"]["server"]).ok_or("the server is missing")?;
-    let host =
-        server.trim_start_matches("https://").rsplit_once(':').map_or(server.as_str(), |(host, _)| host);
+    let node = node(join)?;
     Ok(KubeadmJob::Join {
-        node: node(join)?,
-        server: address(&Value::from(host))?,
+        server: address(&discovery["clusters"][0]["cluster"]["server"], &node, resolve)?,
+        node,
+        files: (!join["controlPlane"].is_null()).then(|| job.files.clone()),
         token: text(&discovery["users"][0]["user"]["token"])
             .and_then(|t| split(&t))
             .ok_or("the token is missing")?,
@@ -121,9 +134,14 @@ fn text(value: &Value) -> Option<String> {
     value.as_str().map(str::to_owned)
 }
 
-fn address(value: &Value) -> Result<Ipv4Addr, String> {
+/// Returns the address of the host in a URL, or before a port.
+fn address(value: &Value, node: &NodeSpec, resolve: Resolver) -> Result<Ipv4Addr, String> {
     let text = value.as_str().unwrap_or_default();
-    text.parse().map_err(|error| format!("{text:?}: {error}"))
+    let host = text.trim_start_matches("https://");
+    let host = host.rsplit_once(':').map_or(host, |(host, _)| host);
+    let own = node.address.as_ref().and_then(|own| own.parse().ok());
+    let found = host.parse().ok().or_else(|| resolve(own?, host));
+    found.ok_or_else(|| format!("{text:?}: the name is unknown"))
 }
 
 fn split(token: &str) -> Option<(String, String)> {

@@ -1,7 +1,7 @@
 //! In-memory machines that boot, run the operator's jobs as kubeadm would, and form clusters with an API.
 //!
 //! [`SimulatedMachines`] are the guests of a simulated host. The job of a control plane creates a cluster. While the
-//! machine runs, [`SimulatedMachines::api`] returns the cluster's API server by the machine's address. The job of a
+//! machine runs, [`SimulatedMachines::api`] returns the cluster's API server by its address. The job of a
 //! worker joins the cluster if its token is valid. Upgrade jobs replace the versions and can roll them back: the API
 //! server is then another process with the same address and objects.
 //!
@@ -10,7 +10,7 @@
 //! Not simulated:
 //! - kubeadm settings other than names, addresses, versions, tokens and taints
 //! - containers, and controllers other than the scheduler, the disruption controller and pod garbage collection
-//! - etcd other than its pod and [`GuestInfo`], and the content of its snapshots
+//! - etcd other than its pod, its members and [`GuestInfo`], and the content of its snapshots
 //! - kube-proxy and `CoreDNS` versions, and API differences between Kubernetes versions
 //! - the network between machines
 //!
@@ -21,6 +21,7 @@ mod bootstrap;
 mod cluster;
 mod control_plane;
 mod disk_snapshot;
+mod etcd;
 mod guest_info;
 mod job;
 mod machines;

@@ -81,6 +81,15 @@ pub(crate) struct RunningMachine {
     boot: u64,
     agent: bool,
     suspended: bool,
+    /// Whether the host connects the machine to its network.
+    connected: bool,
+}
+
+impl RunningMachine {
+    /// Returns true if the guest runs and its host connects it to its network.
+    fn is_online(&self) -> bool {
+        !self.suspended && self.connected
+    }
 }
 
 /// One boot of a machine. Pending work of an earlier boot is dropped.
@@ -185,10 +194,24 @@ impl SimulatedMachines {
         });
     }
 
-    /// Returns true if a running machine is isolated or suspended.
+    /// Returns true if a running machine is isolated, disconnected or suspended.
     pub(crate) fn is_unreachable(&self, domain: &str) -> bool {
         let state = self.lock();
-        state.isolated.contains(domain) || state.running.get(domain).is_some_and(|running| running.suspended)
+        state.isolated.contains(domain)
+            || state.running.get(domain).is_some_and(|running| !running.is_online())
+    }
+
+    /// Changes a running machine, and reports its node as ready if the machine is reachable then.
+    fn change_running(&self, domain: &str, change: impl FnOnce(&mut RunningMachine)) {
+        let boot = {
+            let mut state = self.lock();
+            let Some(running) = state.running.get_mut(domain) else {
+                return;
+            };
+            change(running);
+            Boot { domain: domain.to_owned(), number: running.boot }
+        };
+        self.set_kubelet_reachable(boot, !self.is_unreachable(domain));
     }
 
     /// Returns how often machines were started.
@@ -289,7 +312,7 @@ impl State {
     /// Returns the nodes of a cluster whose kubelets run and reach the API server.
     pub(crate) fn kubelets(&self, address: Ipv4Addr) -> BTreeSet<String> {
         let reach = |(domain, running): &(&String, &RunningMachine)| {
-            running.agent && !running.suspended && !self.isolated.contains(*domain)
+            running.agent && running.is_online() && !self.isolated.contains(*domain)
         };
         let powers = self.running.iter().filter(reach).map(|(_, running)| running);
         let nodes = powers.filter_map(|running| self.disks.get(&running.disk)?.node.as_ref());
@@ -306,16 +329,26 @@ impl State {
         running.map(|(domain, running)| Boot { domain: domain.clone(), number: running.boot }).collect()
     }
 
-    /// Returns the disk of a cluster's control plane if the machine runs.
-    pub(crate) fn control_plane_at(&self, address: Ipv4Addr) -> Option<&Disk> {
-        self.running
-            .values()
-            .filter(|running| !running.suspended)
-            .filter_map(|running| self.disks.get(&running.disk))
-            .find(|disk| disk.cluster.as_ref().is_some_and(|cluster| cluster.address == address))
+    /// Returns the disks of the control plane machines that run and are connected.
+    fn running_control_planes(&self) -> impl Iterator<Item = (&Disk, &Cluster)> {
+        let running = self.running.values().filter(|running| running.is_online());
+        let disks = running.filter_map(|running| self.disks.get(&running.disk));
+        disks.filter_map(|disk| Some((disk, disk.cluster.as_ref()?)))
     }
 
-    /// Returns the cluster at an address if its control plane machine runs.
+    /// Returns the clusters on the disks of the running control plane machines.
+    pub(crate) fn running_clusters(&self) -> impl Iterator<Item = &Cluster> {
+        self.running_control_planes().map(|(_, cluster)| cluster)
+    }
+
+    /// Returns the disk of the control plane machine that has a cluster's address: one whose API server answers, if any does.
+    pub(crate) fn control_plane_at(&self, address: Ipv4Addr) -> Option<&Disk> {
+        let candidates = || self.running_control_planes().filter(|(_, cluster)| cluster.address == address);
+        let serving = candidates().find(|(_, cluster)| cluster.is_serving && self.has_quorum(&cluster.etcd));
+        serving.or_else(|| candidates().next()).map(|(disk, _)| disk)
+    }
+
+    /// Returns the cluster at an address if one of its control plane machines runs.
     pub(crate) fn cluster_at(&self, address: Ipv4Addr) -> Option<&Cluster> {
         self.control_plane_at(address)?.cluster.as_ref()
     }
@@ -352,7 +385,9 @@ impl GuestRuntime for SimulatedMachines {
             disk.os.reboot(format!("boot-{number}"));
             disk.os.set_address(address.map(Into::into));
             guest_info::publish(disk, now);
-            let running = RunningMachine { disk: name.clone(), boot: number, agent: false, suspended: false };
+            let disk = name.clone();
+            let running =
+                RunningMachine { disk, boot: number, agent: false, suspended: false, connected: true };
             state.running.insert(machine.name.clone(), running);
             Boot { domain: machine.name.clone(), number }
         };
@@ -400,15 +435,11 @@ impl GuestRuntime for SimulatedMachines {
     }
 
     fn suspended(&self, domain: &str, suspended: bool) {
-        let boot = {
-            let mut state = self.lock();
-            let Some(running) = state.running.get_mut(domain) else {
-                return;
-            };
-            running.suspended = suspended;
-            Boot { domain: domain.to_owned(), number: running.boot }
-        };
-        self.set_kubelet_reachable(boot, !suspended);
+        self.change_running(domain, |running| running.suspended = suspended);
+    }
+
+    fn link_changed(&self, domain: &str, connected: bool) {
+        self.change_running(domain, |running| running.connected = connected);
     }
 
     fn is_agent_connected(&self, domain: &str) -> bool {

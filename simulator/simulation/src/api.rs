@@ -15,7 +15,7 @@ use kube::Client;
 use kube::client::{Body, DynBody};
 use seedbed_operator::kube_ext::client;
 use seedbed_simulated_apiserver::ApiServer;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout_at};
 use tower::BoxError;
 
@@ -60,6 +60,46 @@ pub(crate) fn client_of(
     client::with_service(service, limit)
 }
 
+/// Answers a method of etcd's JSON interface with status code and body.
+pub(crate) type AnswerEtcd = Arc<dyn Fn(&str, &Value) -> Result<(u16, Value), ConnectError> + Send + Sync>;
+
+/// Creates a client of an etcd member for a process of the operator.
+pub(crate) fn etcd_client_of(
+    dispatcher: Arc<CallDispatcher>,
+    process: Arc<Process>,
+    boundary: Boundary,
+    limit: Duration,
+    answer: AnswerEtcd,
+) -> Client {
+    let service = tower::service_fn(move |request: Request<Body>| -> BoxFuture<'static, Answer> {
+        let (dispatcher, process) = (dispatcher.clone(), process.clone());
+        let (boundary, answer) = (boundary.clone(), answer.clone());
+        async move {
+            let (head, body) = request.into_parts();
+            let request = Request::from_parts(head, body.collect_bytes().await?);
+            let mut call = describe_call(process.name(), boundary, &request);
+            call.changes = call.object.ends_with("/remove");
+            let adapter = CallAdapter { error_response, describe, limit: None };
+            let run = async move {
+                let method = request.uri().path().trim_start_matches("/v3/");
+                let body = serde_json::from_slice(request.body())?;
+                match answer(method, &body) {
+                    Ok((code, value)) => {
+                        let body = Full::new(Bytes::from(value.to_string())).map_err(BoxError::from);
+                        let mut response = Response::new(Box::new(body) as Box<DynBody>);
+                        *response.status_mut() = StatusCode::from_u16(code)?;
+                        Ok(response)
+                    }
+                    Err(error) => Err(connect_error(error).await),
+                }
+            };
+            dispatcher.dispatch(&process, call, adapter, run).await
+        }
+        .boxed()
+    });
+    client::with_service(service, limit)
+}
+
 async fn answer(
     dispatcher: Arc<CallDispatcher>,
     process: Arc<Process>,
@@ -80,12 +120,7 @@ async fn answer(
                 let body: Box<DynBody> = Box::new(body.map_err(BoxError::from));
                 Ok(Response::from_parts(head, body))
             }
-            Err(ConnectError::Refused) => Err(refused()),
-            Err(ConnectError::Untrusted) => {
-                Err(io::Error::new(io::ErrorKind::InvalidData, "invalid peer certificate: UnknownIssuer")
-                    .into())
-            }
-            Err(ConnectError::TimedOut) => futures::future::pending().await,
+            Err(error) => Err(connect_error(error).await),
         }
     };
     let response = dispatcher.dispatch(&process, call, adapter, run).await?;
@@ -138,8 +173,17 @@ fn watch_timeout(request: &Request<Bytes>) -> Duration {
         .map_or(DEFAULT_WATCH_TIMEOUT, Duration::from_secs)
 }
 
-fn refused() -> BoxError {
-    io::Error::new(io::ErrorKind::ConnectionRefused, "connection refused").into()
+/// Returns the error of a client that cannot connect, when the client notices.
+async fn connect_error(error: ConnectError) -> BoxError {
+    match error {
+        ConnectError::Refused => {
+            io::Error::new(io::ErrorKind::ConnectionRefused, "connection refused").into()
+        }
+        ConnectError::Untrusted => {
+            io::Error::new(io::ErrorKind::InvalidData, "invalid peer certificate: UnknownIssuer").into()
+        }
+        ConnectError::TimedOut => futures::future::pending().await,
+    }
 }
 
 fn error_response(call: &Call, error: &InjectedError) -> Answer {

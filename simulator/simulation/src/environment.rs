@@ -266,6 +266,24 @@ impl Environment {
         }
     }
 
+    /// Answers a request to the member of a child cluster's etcd at an address.
+    pub(crate) fn child_etcd(
+        &self,
+        member: Ipv4Addr,
+        method: &str,
+        body: &Value,
+    ) -> Result<(u16, Value), ConnectError> {
+        let machines = self.0.hosts.values().map(|host| &host.machines);
+        let found = machines
+            .into_iter()
+            .find_map(|machines| Some((machines, machines.api_server_of_member(member)?)));
+        let (machines, api_server) = found.ok_or(ConnectError::Refused)?;
+        if self.0.partitioned.lock().unwrap_or_else(PoisonError::into_inner).contains(&api_server) {
+            return Err(ConnectError::TimedOut);
+        }
+        machines.etcd(member, method, body).ok_or(ConnectError::Refused)
+    }
+
     /// Creates an object in the seed cluster.
     pub fn create(&self, object: Value) -> Result<Value, ApiError> {
         let kind = self.kind(object["kind"].as_str().unwrap_or_default());
@@ -297,9 +315,13 @@ impl Environment {
 
     /// Merges a patch into the spec of an object.
     pub fn patch_spec(&self, kind: &str, name: &str, spec: &Value) -> Result<Value, ApiError> {
+        self.patch(kind, name, &json!({"spec": spec}))
+    }
+
+    /// Merges a patch into an object.
+    pub fn patch(&self, kind: &str, name: &str, patch: &Value) -> Result<Value, ApiError> {
         let kind = self.kind(kind);
-        let patch = json!({"spec": spec});
-        self.0.api.with(|store| store.merge(&kind, namespace_of(&kind), name, &patch, Subresource::Main))
+        self.0.api.with(|store| store.merge(&kind, namespace_of(&kind), name, patch, Subresource::Main))
     }
 
     /// Deletes the status of an object, as does a restore from a backup without statuses.

@@ -65,7 +65,8 @@ impl Middleware for HostConnection {
         };
         let limit = match request.verb {
             "agent_command" => AGENT_LIMIT,
-            "start_domain" | "destroy_domain" | "ensure_network" | "delete_network" => POWER_LIMIT,
+            "start_domain" | "suspend_domain" | "shutdown_domain" | "destroy_domain" | "ensure_network"
+            | "delete_network" => POWER_LIMIT,
             _ => CALL_LIMIT,
         };
         let adapter = CallAdapter { error_response, describe, limit: Some((limit, timed_out)) };

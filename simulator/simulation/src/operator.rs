@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use kube::Client;
 use seedbed_hypervisor::{Hypervisor, Unavailable, WithMiddleware};
-use seedbed_operator::child::{ClusterCache, ClusterCredentials};
+use seedbed_operator::child::{ClusterCache, ClusterCredentials, ETCD_PORT};
 use seedbed_operator::controllers;
 use seedbed_operator::health::Health;
 use seedbed_operator::hosts::uploads::Uploads;
@@ -22,7 +22,7 @@ use seedbed_operator::{ShutdownSignal, run_as_leader};
 use tokio::sync::watch;
 
 use crate::Environment;
-use crate::api::{Find, client_of};
+use crate::api::{AnswerEtcd, Find, client_of, etcd_client_of};
 use crate::call::Boundary;
 use crate::host::HostConnection;
 use crate::process::{Process, ProcessTasks};
@@ -217,10 +217,21 @@ fn child(
     access: &ClusterCredentials,
     limit: Duration,
 ) -> Client {
-    let host = access.endpoint.trim_start_matches("https://").trim_end_matches(":6443");
+    let host = access.endpoint.trim_start_matches("https://");
+    let (host, port) = host.rsplit_once(':').expect("a child's endpoint has a port");
     let address: Ipv4Addr = host.parse().expect("a child's endpoint is an address");
     let stage = world.0.dispatcher.clone();
     let seeking = world.clone();
+    if port == ETCD_PORT.to_string() {
+        let answer: AnswerEtcd = Arc::new(move |method, body| seeking.child_etcd(address, method, body));
+        return etcd_client_of(
+            stage,
+            process.clone(),
+            Boundary::ChildApi(address.to_string()),
+            limit,
+            answer,
+        );
+    }
     let ca = access.ca_pem.clone();
     let find: Find = Arc::new(move || seeking.child_api(address, &ca));
     client_of(stage, process.clone(), Boundary::ChildApi(address.to_string()), limit, find)

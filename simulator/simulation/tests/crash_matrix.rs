@@ -116,6 +116,9 @@ matrix! {
     delete_orphaned_node: ORPHANED_NODE;
     delete_orphaned_host_resources: ORPHANED_RESOURCES;
     install_and_remove_addon: ADDONS;
+    scale_control_plane: CONTROL_PLANES;
+    replace_unhealthy_machine: UNHEALTHY_MACHINE;
+    stop_disconnect_and_restart_machine: OUTAGES;
     upgrade_cluster: UPGRADE;
     revert_version_change: REVERTED_VERSION;
     revert_to_disk_snapshot: DAMAGED_SNAPSHOT;

@@ -11,6 +11,8 @@ mod hosts;
 mod node_cidrs;
 #[path = "regressions/nodes.rs"]
 mod nodes;
+#[path = "regressions/outages.rs"]
+mod outages;
 #[path = "regressions/pki.rs"]
 mod pki;
 #[path = "regressions/pools.rs"]

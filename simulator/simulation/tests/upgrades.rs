@@ -359,7 +359,7 @@ async fn generated_upgrade_waits_until_its_version_is_approved() {
 
     env.patch_spec("DevCluster", "demo", &json!({"upgrade": policy(NEXT_VERSION)})).unwrap();
     until(&env, "upgraded", async |env| runs_version(env, NEXT_VERSION)).await;
-    let address = child_address(&env).to_string();
+    let address = env.get("DevMachine", "demo-cp-0").unwrap()["status"]["addresses"][0]["address"].clone();
     let expected = json!([{"name": "demo-cp-0", "address": address, "version": NEXT_VERSION, "ready": true}]);
     until(&env, "the control plane is in the status", async |env| {
         env.get("DevCluster", "demo").unwrap_or_default()["status"]["controlPlanes"] == expected

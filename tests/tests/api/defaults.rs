@@ -154,7 +154,7 @@ async fn every_field_is_accepted(ctx: TestContext) {
     let objects = Objects::new(ctx.client, "default");
     let spec = json!({"spec": {
         "network": {"podCIDR": "10.112.0.0/12", "serviceCIDR": "10.97.0.0/20", "nodeCIDR": "10.65.7.0/24", "dnsDomain": "lab.example"},
-        "cni": {"type": "None"},
+        "cni": {"type": "Cilium", "values": {"kubeProxyReplacement": true}},
         "apiServer": {"extraSANs": ["demo.example", "192.0.2.7", "*.demo.example"]},
         "controlPlane": {"nodeLabels": {"a": "b"}, "nodeTaints": []},
         "kubeadm": {"patches": [

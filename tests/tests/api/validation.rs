@@ -65,9 +65,14 @@ fn clusters() -> Vec<InvalidObject> {
             &["spec.hostRef.name", "at least 1"],
         ),
         (
-            "a cluster with three control planes",
-            wrong(json!({"controlPlane": {"replicas": 3}})),
-            &["spec.controlPlane", "replicas must be 1"],
+            "a cluster with two control planes",
+            wrong(json!({"controlPlane": {"replicas": 2}})),
+            &["spec.controlPlane", "replicas must be 1, 3 or 5"],
+        ),
+        (
+            "a health check that leaves no time to boot",
+            wrong(json!({"machineHealthCheck": {"nodeNotReadySeconds": 10}})),
+            &["spec.machineHealthCheck.nodeNotReadySeconds", "greater than or equal to 60"],
         ),
         (
             "a control plane with one CPU",
@@ -142,8 +147,21 @@ fn clusters() -> Vec<InvalidObject> {
         ("a cluster with a long name", with(cluster(&long, "local"), &json!({})), &["at most 40 characters"]),
         (
             "an unsupported CNI plugin",
-            wrong(json!({"cni": {"type": "Cilium"}})),
-            &["spec.cni.type", "Cilium", "Bridge", "None"],
+            wrong(json!({"cni": {"type": "Weave"}})),
+            &["spec.cni.type", "Weave", "Bridge", "None", "Flannel"],
+        ),
+        (
+            "values for a CNI plugin without a chart",
+            wrong(json!({"cni": {"type": "None", "values": {"a": 1}}})),
+            &["spec.cni", "Bridge and None have no Helm chart"],
+        ),
+        (
+            "an add-on with the name of the pod network",
+            wrong(json!({
+                "cni": {"type": "Cilium"},
+                "addons": [{"name": "cilium", "chart": "oci://quay.io/cilium/charts/cilium"}],
+            })),
+            &["addons contains the pod network"],
         ),
         (
             "an unknown deletion policy",
@@ -159,6 +177,16 @@ fn clusters() -> Vec<InvalidObject> {
             "an API server name in upper case",
             wrong(json!({"apiServer": {"extraSANs": ["Api.example.com"]}})),
             &["spec.apiServer.extraSANs[0]", "Api.example.com", "in lower case"],
+        ),
+        (
+            "an endpoint with a port",
+            wrong(json!({"controlPlaneEndpoint": "api.example.com:6443"})),
+            &["spec.controlPlaneEndpoint", "api.example.com:6443", "without a port"],
+        ),
+        (
+            "an endpoint without a domain",
+            wrong(json!({"controlPlaneEndpoint": "api"})),
+            &["spec.controlPlaneEndpoint", "DNS name with a domain"],
         ),
         (
             "an API server name with a port",
@@ -421,6 +449,7 @@ fn nodes() -> Vec<InvalidObject> {
 
 fn pools() -> Vec<InvalidObject> {
     let wrong = |change: Value| with(pool("wrong", "demo"), &json!({"spec": change}));
+    let disks = |disks: Value| json!({"machine": {"extraDisks": disks}});
     vec![
         (
             "a pool with negative replicas",
@@ -441,6 +470,31 @@ fn pools() -> Vec<InvalidObject> {
             "a worker with a small disk",
             wrong(json!({"machine": {"disk": "1Gi"}})),
             &["machine.disk must be at least 8Gi"],
+        ),
+        (
+            "two extra disks with the same name",
+            wrong(disks(json!([{"name": "a", "size": "1Gi"}, {"name": "a", "size": "2Gi"}]))),
+            &["spec.machine.extraDisks[1]", "Duplicate value"],
+        ),
+        (
+            "an extra disk with an underscore in its name",
+            wrong(disks(json!([{"name": "a_b", "size": "1Gi"}]))),
+            &["spec.machine.extraDisks[0].name", "a_b"],
+        ),
+        (
+            "an extra disk with the name of an upgrade disk",
+            wrong(disks(json!([{"name": "seedbed-upgrade", "size": "1Gi"}]))),
+            &["spec.machine.extraDisks[0].name", "reserved"],
+        ),
+        (
+            "an extra disk without a size",
+            wrong(disks(json!([{"name": "a", "size": 0}]))),
+            &["spec.machine.extraDisks[0].size", "greater than 0"],
+        ),
+        (
+            "nine extra disks",
+            wrong(disks((0..9).map(|n| json!({"name": format!("d{n}"), "size": "1Gi"})).collect())),
+            &["spec.machine.extraDisks", "at most 8"],
         ),
         (
             "a rollout strategy that cannot replace anything",
@@ -820,13 +874,19 @@ async fn changed_machine_spec(ctx: TestContext) {
     objects.create(machine("a")).await.unwrap();
     let change = json!({"spec": {"machine": {"cpus": 4}}});
     let message = objects.patch("DevMachine", "a", &change).await.unwrap_err();
-    assert!(message.contains("the spec of a DevMachine cannot be changed"), "{message}");
+    assert!(message.contains("only powerState and network"), "{message}");
+    let change = json!({"spec": {"poolRef": {"name": "another"}}});
+    objects.patch("DevMachine", "a", &change).await.unwrap_err();
+    let change = json!({"spec": {"powerState": "Halted", "network": "Isolated"}});
+    objects.patch("DevMachine", "a", &change).await.unwrap();
 }
 
 /// Some fields cannot be changed once `status.initialized` is true.
 async fn changed_initialized_cluster(ctx: TestContext) {
     let objects = ctx.create_namespace("initialized").await;
-    objects.create(with(cluster("a", "nowhere"), &json!({"spec": {"paused": true}}))).await.unwrap();
+    let machine = json!({"extraDisks": [{"name": "a", "size": "1Gi"}, {"name": "b", "size": "2Gi"}]});
+    let paused = json!({"spec": {"paused": true, "controlPlane": {"machine": machine}}});
+    objects.create(with(cluster("a", "nowhere"), &paused)).await.unwrap();
     objects.wait_for_condition("DevCluster", "a", "Ready", "False", &["Paused"]).await;
     let early_change = json!({"spec": {"version": "v1.35.3"}});
     objects
@@ -836,10 +896,18 @@ async fn changed_initialized_cluster(ctx: TestContext) {
     objects.patch_status("DevCluster", "a", &json!({"status": {"initialized": true}})).await.unwrap();
     let changes = [
         (json!({"hostRef": {"name": "other"}}), "spec.hostRef cannot be changed"),
-        (json!({"controlPlane": {"machine": {"memory": "4Gi"}}}), "spec.controlPlane cannot be changed"),
+        (
+            json!({"controlPlane": {"machine": {"memory": "4Gi"}}}),
+            "of spec.controlPlane, only replicas can be changed",
+        ),
+        (
+            json!({"controlPlane": {"machine": {"extraDisks": [{"name": "a", "size": "1Gi"}]}}}),
+            "of spec.controlPlane, only replicas can be changed",
+        ),
         (json!({"network": {"podCIDR": "10.248.0.0/16"}}), "spec.network cannot be changed"),
-        (json!({"cni": {"type": "None"}}), "spec.cni cannot be changed"),
+        (json!({"cni": {"type": "None"}}), "spec.cni.type cannot be changed"),
         (json!({"apiServer": {"extraSANs": ["a.example"]}}), "spec.apiServer cannot be changed"),
+        (json!({"controlPlaneEndpoint": "a.example"}), "spec.controlPlaneEndpoint cannot be changed"),
         (json!({"kubeadm": {"patches": []}}), "spec.kubeadm cannot be changed"),
     ];
     for (change, part) in changes {
@@ -847,7 +915,22 @@ async fn changed_initialized_cluster(ctx: TestContext) {
         let message = objects.patch("DevCluster", "a", &change).await.expect_err(part);
         assert!(message.contains(part), "{message}");
     }
-    let same_sizes = json!({"memory": "3072Mi", "disk": 21_474_836_480_u64});
+    for (replicas, expected) in [("3", Ok(())), ("2", Err("controlPlane.replicas must be 1, 3 or 5"))] {
+        let scaled = ctx.env.kubectl(&[
+            "--namespace",
+            "initialized",
+            "scale",
+            "dc/a",
+            &format!("--replicas={replicas}"),
+        ]);
+        match (scaled, expected) {
+            (Ok(_), Ok(())) => {}
+            (Err(message), Err(part)) => assert!(message.contains(part), "{message}"),
+            (scaled, _) => panic!("scaled to {replicas}: {scaled:?}"),
+        }
+    }
+    let same_disks = json!([{"name": "b", "size": "2048Mi"}, {"name": "a", "size": "1Gi"}]);
+    let same_sizes = json!({"memory": "3072Mi", "disk": 21_474_836_480_u64, "extraDisks": same_disks});
     let change = json!({"spec": {"controlPlane": {"machine": same_sizes}}});
     objects.patch("DevCluster", "a", &change).await.expect("another spelling of a size is not a change");
     let allowed = json!({"spec": {

@@ -1,4 +1,4 @@
-//! A client that writes to the cluster during an upgrade and records the acknowledged writes.
+//! A client that writes to the cluster meanwhile and records the acknowledged writes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,14 +8,13 @@ use std::time::{Duration, Instant};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::{ObjectMeta, PostParams};
+use kube::config::Kubeconfig;
 use seedbed_tests::{Objects, TestContext};
 
 use super::environment::{CLUSTER, kubeconfig, name};
 
 /// The pause between two writes. More frequent writes would slow down an emulated API server.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
-/// The timeout of a write. Later responses do not count.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 const LABEL: &str = "seedbed.dev/written-in";
 const VALUE: &str = "upgrade";
 
@@ -35,18 +34,15 @@ pub struct Written {
 }
 
 impl BackgroundWriter {
-    /// Starts to create objects whose names begin with `prefix`.
-    pub async fn start(ctx: &TestContext, prefix: &'static str) -> Self {
+    /// Starts to create objects whose names begin with `prefix`. A response that takes longer than `timeout` does not count.
+    pub async fn start(ctx: &TestContext, prefix: &'static str, timeout: Duration) -> Self {
         let kubeconfig = kubeconfig(ctx, CLUSTER).await;
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
         // A separate thread, so that the test case does not delay the writes. It inherits the network namespace.
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-            runtime.block_on(async {
-                let client = seedbed_tests::client(kubeconfig).await;
-                write(&Api::default_namespaced(client), prefix, &stopped).await
-            })
+            runtime.block_on(write(kubeconfig, prefix, timeout, &stopped))
         });
         Self { stop, thread }
     }
@@ -58,8 +54,9 @@ impl BackgroundWriter {
     }
 }
 
-async fn write(api: &Api<ConfigMap>, prefix: &str, stopped: &AtomicBool) -> Written {
+async fn write(kubeconfig: Kubeconfig, prefix: &str, timeout: Duration, stopped: &AtomicBool) -> Written {
     let mut written = Written::default();
+    let mut api = Api::default_namespaced(seedbed_tests::client(kubeconfig.clone()).await);
     let mut last = Instant::now();
     for number in 0.. {
         if stopped.load(Ordering::Relaxed) {
@@ -75,10 +72,13 @@ async fn write(api: &Api<ConfigMap>, prefix: &str, stopped: &AtomicBool) -> Writ
             ..ConfigMap::default()
         };
         let params = PostParams::default();
-        if let Ok(Ok(_)) = tokio::time::timeout(WRITE_TIMEOUT, api.create(&params, &object)).await {
+        if let Ok(Ok(_)) = tokio::time::timeout(timeout, api.create(&params, &object)).await {
             written.longest_gap = written.longest_gap.max(last.elapsed());
             last = Instant::now();
             written.acknowledged.push(name);
+        } else {
+            // The old connection may lead to a machine that no longer exists.
+            api = Api::default_namespaced(seedbed_tests::client(kubeconfig.clone()).await);
         }
         tokio::time::sleep(WRITE_INTERVAL).await;
     }

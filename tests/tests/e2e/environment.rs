@@ -61,6 +61,8 @@ pub async fn wait_for<T>(
     condition: &str,
     mut check: impl AsyncFnMut() -> Result<T, String>,
 ) -> T {
+    // The timeouts are for emulated machines. With containers, a failed test should not take as long as all others together.
+    let timeout = if ctx.env.has_container_machines() { timeout / 3 } else { timeout };
     let result = poll_until(timeout, async || {
         print_machine_changes(ctx).await;
         check().await

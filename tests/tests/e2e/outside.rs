@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{Read, Write};
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
@@ -15,6 +15,8 @@ const INTERFACE: &str = "seedbed-outside";
 /// The address of the web server. The range is reserved for documentation (RFC 5737).
 pub const ADDRESS: &str = "198.51.100.2";
 const GATEWAY: &str = "198.51.100.1/30";
+/// Another address of the web server, in the cluster's Service CIDR. No Service has it.
+pub const IN_SERVICE_CIDR: &str = "10.96.255.250";
 
 /// The network, which exists until this value is dropped.
 pub struct Outside {
@@ -33,7 +35,9 @@ impl Outside {
         ip(&["address", "add", GATEWAY, "dev", INTERFACE]);
         ip(&["link", "set", INTERFACE, "up"]);
         ip(&["-netns", NAMESPACE, "address", "add", &format!("{ADDRESS}/30"), "dev", "eth0"]);
+        ip(&["-netns", NAMESPACE, "address", "add", &format!("{IN_SERVICE_CIDR}/32"), "dev", "eth0"]);
         ip(&["-netns", NAMESPACE, "link", "set", "eth0", "up"]);
+        ip(&["route", "add", IN_SERVICE_CIDR, "via", ADDRESS]);
         let requests = Arc::clone(&outside.requests);
         thread::spawn(move || serve(&requests));
         outside
@@ -67,7 +71,7 @@ fn ip(arguments: &[&str]) {
 fn serve(requests: &Mutex<Vec<String>>) {
     // Only this thread enters the namespace.
     setns(File::open(format!("/run/netns/{NAMESPACE}")).unwrap(), CloneFlags::CLONE_NEWNET).unwrap();
-    for client in TcpListener::bind((ADDRESS, 80)).unwrap().incoming() {
+    for client in TcpListener::bind((Ipv4Addr::UNSPECIFIED, 80)).unwrap().incoming() {
         let mut client = client.unwrap();
         let mut request = [0; 1024];
         let length = client.read(&mut request).unwrap_or_default();

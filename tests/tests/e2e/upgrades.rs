@@ -14,6 +14,7 @@ use super::environment::{
     CHANGE_TIMEOUT, CLUSTER, CONTROL_PLANE, CREATION_TIMEOUT, POOL, WORKER, child_cluster, print_progress,
     run_in_guest, sample_manifest, seed_objects, wait_for, wait_until_ready,
 };
+use super::high_availability;
 
 /// The version in the sample manifest.
 const OLD: &str = "v1.35.4";
@@ -23,6 +24,8 @@ const NEW: &str = "v1.36.3";
 const OLDEST: &str = "v1.34.4";
 /// The timeout for an upgrade or its rollback.
 const UPGRADE_TIMEOUT: Duration = Duration::from_mins(90);
+/// The timeout of a write. An emulated API server needs long.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 /// A container image of the new version. A test deletes it, so that the upgrade must import it again.
 const KUBE_PROXY_IMAGE: &str = "registry.k8s.io/kube-proxy";
 
@@ -36,7 +39,7 @@ pub async fn old_cluster_is_ready(ctx: TestContext) {
 
 /// Changes `spec.version`, and reverts it during the soak.
 pub async fn reverted_version_rolls_back(ctx: TestContext) {
-    let writer = BackgroundWriter::start(&ctx, "set-back").await;
+    let writer = BackgroundWriter::start(&ctx, "set-back", WRITE_TIMEOUT).await;
     edit_version(&ctx, NEW);
     let name = find_running_upgrade(&ctx, NEW).await;
     wait_for_step(&ctx, &name, "Soak").await;
@@ -51,7 +54,7 @@ pub async fn reverted_version_rolls_back(ctx: TestContext) {
 
 /// Creates a `ClusterUpgrade`, and cancels it while the control plane is replaced and no API server runs.
 pub async fn can_be_cancelled_without_api_server(ctx: TestContext) {
-    let writer = BackgroundWriter::start(&ctx, "cancelled").await;
+    let writer = BackgroundWriter::start(&ctx, "cancelled", WRITE_TIMEOUT).await;
     let name = "by-hand";
     let upgrade = json!({
         "kind": "ClusterUpgrade", "metadata": {"name": name},
@@ -132,7 +135,7 @@ pub async fn completes_despite_failures(ctx: TestContext) {
         async |command: String| run_in_guest(&ctx, WORKER, "/bin/sh", &["-c", &command]).await.unwrap();
     shell(format!("{} {image} || true", ctr("rm"))).await;
     assert!(!shell(ctr("ls -q")).await.contains(&image), "{image} was not deleted");
-    let writer = BackgroundWriter::start(&ctx, "carried-out").await;
+    let writer = BackgroundWriter::start(&ctx, "carried-out", WRITE_TIMEOUT).await;
     edit_version(&ctx, NEW);
     let seed = seed_objects(&ctx);
     let name = find_running_upgrade(&ctx, NEW).await;
@@ -175,6 +178,35 @@ pub async fn completes_despite_failures(ctx: TestContext) {
     assert_no_write_lost(&child, writer).await;
 }
 
+/// Upgrades three control planes, the second of which loses power while its API server is replaced. The others answer
+/// meanwhile.
+pub async fn three_control_planes_are_upgraded(ctx: TestContext) {
+    old_cluster_is_ready(ctx.clone()).await;
+    high_availability::scale(&ctx, 3).await;
+    let writer = BackgroundWriter::start(&ctx, "three", WRITE_TIMEOUT).await;
+    edit_version(&ctx, NEW);
+    let seed = seed_objects(&ctx);
+    let name = find_running_upgrade(&ctx, NEW).await;
+    seed.patch("ClusterUpgrade", &name, &json!({"spec": {"soak": "1m"}})).await.unwrap();
+    let id = "ControlPlane/DevMachine/demo-cp-1";
+    wait_for(&ctx, UPGRADE_TIMEOUT, "the second API server is being replaced", async || {
+        let upgrade = seed.get("ClusterUpgrade", &name).await;
+        let step = steps(&upgrade).into_iter().find(|step| step["id"] == id).ok_or("no step")?;
+        assert_ne!(step["state"], "Succeeded", "the step finished before the test could cut the power");
+        match job_log(&ctx, &step).await {
+            text if text.contains("phase api-server") => Ok(()),
+            _ => Err(format!("{}; {}", upgrade["status"]["step"], describe_conditions(&upgrade))),
+        }
+    })
+    .await;
+    ctx.env.virsh(&["destroy", "default.demo-cp-1"]).unwrap();
+    print_progress("cut the power of demo-cp-1");
+    wait_for_phase(&ctx, &name, "Done").await;
+    let child = assert_upgraded(&ctx).await;
+    assert_eq!(child.list("Node", "").await.len(), 4);
+    assert_no_write_lost(&child, writer).await;
+}
+
 /// Changes `spec.version` by two minor versions, which needs two upgrades.
 pub async fn one_edit_upgrades_two_minors(ctx: TestContext) {
     let manifest = std::fs::read_to_string(sample_manifest()).unwrap();
@@ -183,7 +215,7 @@ pub async fn one_edit_upgrades_two_minors(ctx: TestContext) {
     wait_until_ready(&ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
     wait_until_ready(&ctx, CREATION_TIMEOUT, "NodePool", POOL).await;
     assert_eq!(server_version(&child_cluster(&ctx, CLUSTER).await).await.unwrap(), OLDEST);
-    let writer = BackgroundWriter::start(&ctx, "hopped").await;
+    let writer = BackgroundWriter::start(&ctx, "hopped", WRITE_TIMEOUT).await;
     edit_version(&ctx, NEW);
     let seed = seed_objects(&ctx);
     for (from, to) in [(OLDEST, OLD), (OLD, NEW)] {
@@ -270,10 +302,11 @@ async fn wait_for_log_line(ctx: &TestContext, name: &str, phase: &str, line: &st
     .await;
 }
 
-/// Returns the log of a step's job in the control plane's guest, or an empty text if there is none yet.
+/// Returns the log of a step's job in its control plane's guest, or an empty text if there is none yet.
 async fn job_log(ctx: &TestContext, step: &Value) -> String {
     let file = format!("/var/lib/seedbed/jobs/{}/log", step["token"].as_str().unwrap_or_default());
-    run_in_guest(ctx, CONTROL_PLANE, "/bin/cat", &[&file]).await.unwrap_or_default()
+    let machine = step["target"]["name"].as_str().unwrap_or_default();
+    run_in_guest(ctx, machine, "/bin/cat", &[&file]).await.unwrap_or_default()
 }
 
 /// Waits until the upgrade has finished in this phase.

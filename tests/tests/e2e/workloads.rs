@@ -1,5 +1,8 @@
 //! Workloads in the cluster: a Service and a `NetworkPolicy`.
 
+use std::path::Path;
+use std::process::Command;
+
 use seedbed_seed::kubeconfig::{self, ContextSelection};
 use seedbed_tests::objects::describe_conditions;
 use seedbed_tests::{Objects, TestContext, run_command};
@@ -29,12 +32,17 @@ pub fn containers(image: &str, script: &str) -> Value {
 /// Responds with the name of the pod.
 pub const SERVER: &str =
     "busybox mkdir -p /www && busybox hostname >/www/index.html && exec busybox httpd -f -p 8080 -h /www";
-/// Succeeds when two different pods have responded.
-const CLIENT: &str = "first=; n=0; while [ $n -lt 90 ]; do n=$((n+1)); answer=$(busybox wget -q -T 5 -O - http://web/) || { busybox sleep 1; continue; }; echo \"$answer\"; [ -n \"$first\" ] || first=$answer; [ \"$answer\" = \"$first\" ] || exit 0; done; exit 1";
+/// Succeeds when two different pods have responded. The node may learn of the second one a moment later.
+const CLIENT: &str = "first=; n=0; while [ $n -lt 90 ]; do n=$((n+1)); answer=$(busybox wget -q -T 5 -O - http://web/) || { busybox sleep 1; continue; }; echo \"$answer\"; [ -n \"$first\" ] || first=$answer; [ \"$answer\" = \"$first\" ] || exit 0; busybox sleep 1; done; exit 1";
 
 /// Runs a pod on each node. A client on each node must reach both pods by the name of their Service.
 pub async fn service_is_reachable(ctx: TestContext) {
-    let child = child_cluster(&ctx, CLUSTER).await;
+    service_is_reachable_in(&ctx, CLUSTER, [CONTROL_PLANE, WORKER]).await;
+}
+
+/// Checks the same in a cluster with these two nodes.
+pub async fn service_is_reachable_in(ctx: &TestContext, cluster: &str, nodes: [&str; 2]) {
+    let child = child_cluster(ctx, cluster).await;
     let image = busybox_image(&child).await;
     let labels = json!({"app": "web"});
     let apart = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [
@@ -59,14 +67,14 @@ pub async fn service_is_reachable(ctx: TestContext) {
         "spec": {"type": "NodePort", "selector": labels, "ports": [{"port": 80, "targetPort": 8080}]},
     });
     child.create(service).await.unwrap();
-    wait_for(&ctx, CHANGE_TIMEOUT, "both web servers are available", async || {
+    wait_for(ctx, CHANGE_TIMEOUT, "both web servers are available", async || {
         let found = child.get("Deployment", "web").await;
         if found["status"]["availableReplicas"] == 2 { Ok(()) } else { Err(found["status"].to_string()) }
     })
     .await;
-    run_on_each_node(&ctx, &child, &image, CLIENT).await;
+    run_on_nodes(ctx, &child, nodes, &image, CLIENT).await;
     let port = child.get("Service", "web").await["spec"]["ports"][0]["nodePort"].to_string();
-    let worker = seed_objects(&ctx).get("DevMachine", WORKER).await;
+    let worker = seed_objects(ctx).get("DevMachine", nodes[1]).await;
     let url = format!("http://{}:{port}/", worker["status"]["addresses"][0]["address"].as_str().unwrap());
     let answer =
         run_command(machine_command("curl").args(["--silent", "--show-error", "--max-time", "30", &url]));
@@ -80,22 +88,27 @@ pub async fn service_is_reachable(ctx: TestContext) {
 
 /// Lists the nodes with the kubeconfig that users get, from this machine.
 pub async fn users_kubectl_reaches_the_cluster(ctx: TestContext) {
-    let instance = ctx.env.instance();
-    kubeconfig::refresh(instance, &ctx.env.seed_cluster.settings, ContextSelection::Keep).unwrap();
-    let mut kubectl = machine_command(instance.bin_dir().join("kubectl"));
-    kubectl.env("KUBECONFIG", instance.kubeconfig());
-    let nodes =
-        run_command(kubectl.args(["--context", "default-demo", "get", "nodes", "-o", "name"])).unwrap();
+    let nodes = run_command(users_kubectl(&ctx).args(["get", "nodes", "-o", "name"])).unwrap();
     assert_eq!(nodes.lines().collect::<Vec<_>>(), ["node/demo-cp-0", "node/demo-workers-0"]);
 }
 
-/// Runs a pod on each node. Each must reach a web server that only the machine reaches.
+/// Returns kubectl for the cluster as users run it on this machine.
+pub fn users_kubectl(ctx: &TestContext) -> Command {
+    let instance = ctx.env.instance();
+    kubeconfig::refresh(instance, &ctx.env.seed_cluster.settings, ContextSelection::Keep).unwrap();
+    let mut kubectl = machine_command(instance.bin_dir().join("kubectl"));
+    kubectl.env("KUBECONFIG", instance.kubeconfig()).args(["--context", "default-demo"]);
+    kubectl
+}
+
+/// Runs a pod on each node. Each must reach a web server that only the machine reaches, but not at an address for Services.
 pub async fn machines_networks_are_reachable(ctx: TestContext) {
     let child = child_cluster(&ctx, CLUSTER).await;
     let _outside = Outside::start();
     let client = format!(
-        "n=0; while [ $n -lt 30 ]; do n=$((n+1)); [ \"$(busybox wget -q -T 5 -O - http://{}/)\" = outside ] && exit 0; busybox sleep 1; done; exit 1",
-        outside::ADDRESS
+        "n=0; until [ \"$(busybox wget -q -T 5 -O - http://{}/)\" = outside ]; do n=$((n+1)); [ $n -lt 30 ] || exit 1; busybox sleep 1; done; ! busybox wget -q -T 3 -O - http://{}/",
+        outside::ADDRESS,
+        outside::IN_SERVICE_CIDR
     );
     run_on_each_node(&ctx, &child, &busybox_image(&child).await, &client).await;
 }
@@ -113,6 +126,7 @@ pub async fn loaded_images_run_on_all_nodes(ctx: TestContext) {
         .arg(format!("docker-archive:{}:web:dev", archive.display()))
         .status();
     assert!(copied.unwrap().success());
+    relabel(&archive);
     let loaded = ctx.env.instance().load_images(&ctx.env.seed_cluster.settings, &archive);
     std::fs::remove_file(&archive).unwrap();
     assert_eq!(loaded.unwrap(), ["docker.io/library/web:dev"]);
@@ -123,16 +137,43 @@ pub async fn loaded_images_run_on_all_nodes(ctx: TestContext) {
     assert_eq!(announced["data"]["localRegistryHosting.v1"], host);
 }
 
-/// Runs the script in a pod on each node, and waits until all have succeeded.
+/// Adds a label to the image in the archive, so that it is another image than kube-proxy's. The kubelet would otherwise pull
+/// kube-proxy's image again when it restarts kube-proxy, because somebody else has pulled the same image
+/// (<https://kep.k8s.io/2535>).
+fn relabel(archive: &Path) {
+    let dir = archive.with_extension("unpacked");
+    std::fs::create_dir(&dir).unwrap();
+    let tar = |action: &str| {
+        let mut tar = Command::new("tar");
+        tar.arg(action).arg("--file").arg(archive).arg("--directory").arg(&dir);
+        tar
+    };
+    run_command(&mut tar("--extract")).unwrap();
+    let read =
+        |name: &str| -> Value { serde_json::from_slice(&std::fs::read(dir.join(name)).unwrap()).unwrap() };
+    let name = read("manifest.json")[0]["Config"].as_str().unwrap().to_owned();
+    let mut config = read(&name);
+    config["config"]["Labels"] = json!({"name": "web"});
+    std::fs::write(dir.join(&name), config.to_string()).unwrap();
+    let files = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name());
+    run_command(tar("--create").args(files)).unwrap();
+    std::fs::remove_dir_all(&dir).unwrap();
+}
+
+/// Runs the script in a pod on each node of the sample, and waits until all have succeeded.
 async fn run_on_each_node(ctx: &TestContext, child: &Objects, image: &str, script: &str) {
-    for node in [CONTROL_PLANE, WORKER] {
+    run_on_nodes(ctx, child, [CONTROL_PLANE, WORKER], image, script).await;
+}
+
+async fn run_on_nodes(ctx: &TestContext, child: &Objects, nodes: [&str; 2], image: &str, script: &str) {
+    for node in nodes {
         let pod = json!({
             "kind": "Pod", "metadata": {"name": format!("client-on-{node}")},
             "spec": {"nodeName": node, "restartPolicy": "Never", "containers": containers(image, script)},
         });
         child.create(pod).await.unwrap();
     }
-    for node in [CONTROL_PLANE, WORKER] {
+    for node in nodes {
         let client = format!("client-on-{node}");
         wait_for(ctx, CHANGE_TIMEOUT, &format!("{client} has succeeded"), async || {
             let pod = child.get("Pod", &client).await;
@@ -149,7 +190,7 @@ async fn run_on_each_node(ctx: &TestContext, child: &Objects, image: &str, scrip
     }
 }
 
-/// Creates a policy that the CNI plugin does not enforce. A warning event must name it.
+/// Creates a policy that the CNI plugin does not enforce. A warning event and `kubectl seedbed check` must name it.
 pub async fn ineffective_network_policy_is_reported(ctx: TestContext) {
     let child = child_cluster(&ctx, CLUSTER).await;
     let policy =
@@ -170,5 +211,11 @@ pub async fn ineffective_network_policy_is_reported(ctx: TestContext) {
     let cluster = seed.get("DevCluster", CLUSTER).await;
     let conditions = describe_conditions(&cluster);
     assert!(conditions.contains("NetworkPolicyEnforced=False"), "{}: {conditions}", name(&cluster));
+    let (instance, settings) = (ctx.env.instance(), &ctx.env.seed_cluster.settings);
+    let mut check = instance.command(settings, instance.bin_dir().join("kubectl-seedbed"));
+    let output = check.envs(instance.environment(settings)).args(["check", CLUSTER]).output().unwrap();
+    let found = String::from_utf8_lossy(&output.stdout);
+    assert!(found.contains("NetworkPolicy default/deny-all"), "{found}");
+    assert_eq!(output.status.code(), Some(1), "{found}");
     child.delete("NetworkPolicy", "deny-all").await;
 }

@@ -21,12 +21,13 @@ use seedbed_guest_agent::{
 use seedbed_hypervisor::libvirt::{Libvirt, LibvirtConfig, Limits};
 use seedbed_hypervisor::{
     AttachedDisk, Boot, ByteSource, DiskSpec, DomainSpec, DomainType, Hypervisor, NetworkSpec, NicSpec,
-    Owner, Reservation, VolumeFormat, VolumeSpec,
+    Owner, Reservation, VolumeFormat, VolumeSpec, WildcardDomain,
 };
 use uuid::Uuid;
 
 const MAC: &str = "52:54:00:5e:ed:0a";
 const ADDRESS: &str = "10.203.18.10";
+const INGRESS_ADDRESS: &str = "10.203.18.205";
 /// An upload to an emulated host takes minutes.
 const LIMIT: Duration = Duration::from_mins(20);
 
@@ -110,7 +111,11 @@ impl Made {
                 name: prefix.clone(),
                 bridge: "sb-guest-test".to_owned(),
                 cidr: "10.203.18.0/24".parse().unwrap(),
-                dns_domain: "guest.seedbed.test".to_owned(),
+                dns_domain: "guest.seedbed".to_owned(),
+                wildcard_domains: vec![WildcardDomain {
+                    name: "guest.seedbed.test".to_owned(),
+                    address: INGRESS_ADDRESS.parse().unwrap(),
+                }],
                 reservations: vec![],
                 owner: owner.clone(),
             },
@@ -128,7 +133,12 @@ impl Made {
                     arguments: "root=/dev/vda rw console=ttyS0 net.ifnames=0 no_timer_check panic=10 quiet"
                         .to_owned(),
                 },
-                disks: vec![DiskSpec { volume: volumes[3].clone(), format: root_format, read_only: false }],
+                disks: vec![DiskSpec {
+                    volume: volumes[3].clone(),
+                    format: root_format,
+                    read_only: false,
+                    serial: None,
+                }],
                 nics: vec![NicSpec { network: prefix, mac: MAC.to_owned() }],
             },
             owner,
@@ -346,9 +356,22 @@ impl Check {
             addresses.contains(&format!(" {ADDRESS}/")).then_some(())
         })
         .await;
-        let name = self.shell("resolvectl query node.guest.seedbed.test | head -1").await;
-        println!("its name: {name}");
-        assert!(name.contains(ADDRESS), "{name}");
+        for (name, address) in [
+            ("node.guest.seedbed", ADDRESS),
+            ("web.guest.seedbed.test", INGRESS_ADDRESS),
+            ("a.b.guest.seedbed.test", INGRESS_ADDRESS),
+        ] {
+            let found = self.shell(&format!("resolvectl query {name} | head -1")).await;
+            assert!(found.contains(address), "{found}");
+        }
+        let query = "resolvectl query --type=AAAA web.guest.seedbed.test 2>&1 || true";
+        let ipv6 = self.shell(query).await;
+        assert!(ipv6.contains("does not have any RR of the requested type"), "{ipv6}");
+        let missing = self.shell("resolvectl query missing 2>&1 || true").await;
+        assert!(
+            !missing.contains(INGRESS_ADDRESS),
+            "a short name was found in the wildcard domain: {missing}"
+        );
     }
 
     async fn job_fails(&self) {

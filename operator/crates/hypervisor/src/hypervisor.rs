@@ -8,8 +8,8 @@ use tokio::sync::broadcast;
 
 use crate::{
     AttachedDisk, ByteSource, DomainInfo, DomainSpec, HostEvent, HostInfo, HostRequest, HostResponse,
-    HypervisorError, Inventory, NetworkInfo, NetworkSpec, Owner, Reservation, VolumeFormat, VolumeInfo,
-    VolumeSpec,
+    HypervisorError, Inventory, NetworkInfo, NetworkSpec, NicSpec, Owner, Reservation, VolumeFormat,
+    VolumeInfo, VolumeSpec,
 };
 
 /// Sends a request and returns the content of the response.
@@ -145,10 +145,42 @@ pub trait Hypervisor: Send + Sync + 'static {
         self.call(HostRequest::DefineDomain { spec: spec.clone() }).await.map(drop)
     }
 
-    /// Starts the domain. Succeeds if it is running. Destroys a crashed domain first; as a separate call,
-    /// that could hit a guest that was restarted in the meantime.
+    /// Starts the domain, or resumes it if it is suspended. Succeeds if it is running. Destroys a crashed domain
+    /// first; as a separate call, that could hit a guest that was restarted in the meantime.
     async fn start_domain(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
         self.call(HostRequest::StartDomain { name: name.to_owned(), owner: owner.clone() }).await.map(drop)
+    }
+
+    /// Asks the guest to shut down, and does not wait for that. Succeeds if the domain is off. A guest that is
+    /// still booting can ignore the request.
+    async fn shutdown_domain(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
+        self.call(HostRequest::ShutdownDomain { name: name.to_owned(), owner: owner.clone() }).await.map(drop)
+    }
+
+    /// Suspends the guest, which keeps its memory. Succeeds if it is suspended. Returns
+    /// [`HypervisorError::OperationFailed`] if the domain is off.
+    async fn suspend_domain(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
+        self.call(HostRequest::SuspendDomain { name: name.to_owned(), owner: owner.clone() }).await.map(drop)
+    }
+
+    /// Connects a network card of a running domain to its network, or disconnects it until the domain is powered
+    /// off. Succeeds if the card is in that state. Returns [`HypervisorError::OperationFailed`] if the domain is
+    /// off.
+    async fn set_link(
+        &self,
+        domain: &str,
+        owner: &Owner,
+        nic: &NicSpec,
+        connected: bool,
+    ) -> Result<(), HypervisorError> {
+        self.call(HostRequest::SetLink {
+            domain: domain.to_owned(),
+            owner: owner.clone(),
+            nic: nic.clone(),
+            connected,
+        })
+        .await
+        .map(drop)
     }
 
     /// Cuts the domain's power. Succeeds if the domain is off.

@@ -29,6 +29,6 @@ pub use request::{HostRequest, HostResponse};
 pub use types::{
     AttachedDisk, Boot, ByteSource, DiskSpec, DomainInfo, DomainSpec, DomainType, EventKind, HostEvent,
     HostInfo, Inventory, NetworkInfo, NetworkSpec, NicSpec, Owner, PowerState, Reservation, VolumeFormat,
-    VolumeInfo, VolumeSpec,
+    VolumeInfo, VolumeSpec, WildcardDomain,
 };
 pub use unavailable::Unavailable;

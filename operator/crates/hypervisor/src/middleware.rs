@@ -90,6 +90,12 @@ impl<'a> From<&'a HostRequest> for Call<'a> {
                 ..write_call("define_domain", &spec.name, Some(&spec.owner))
             },
             HostRequest::StartDomain { name, owner } => write_call("start_domain", name, Some(owner)),
+            HostRequest::ShutdownDomain { name, owner } => write_call("shutdown_domain", name, Some(owner)),
+            HostRequest::SuspendDomain { name, owner } => write_call("suspend_domain", name, Some(owner)),
+            HostRequest::SetLink { domain, owner, connected, .. } => Call {
+                detail: if *connected { "connected" } else { "disconnected" }.into(),
+                ..write_call("set_link", domain, Some(owner))
+            },
             HostRequest::DestroyDomain { name, owner } => write_call("destroy_domain", name, Some(owner)),
             HostRequest::UndefineDomain { name, owner } => write_call("undefine_domain", name, Some(owner)),
             HostRequest::DisownDomain { name, owner } => write_call("disown_domain", name, Some(owner)),

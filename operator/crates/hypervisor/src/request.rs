@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AttachedDisk, ByteSource, DomainInfo, DomainSpec, HostInfo, Inventory, NetworkInfo, NetworkSpec, Owner,
-    Reservation, VolumeFormat, VolumeInfo, VolumeSpec,
+    AttachedDisk, ByteSource, DomainInfo, DomainSpec, HostInfo, Inventory, NetworkInfo, NetworkSpec, NicSpec,
+    Owner, Reservation, VolumeFormat, VolumeInfo, VolumeSpec,
 };
 
 /// A call to a host. Each variant corresponds to a method of [`Hypervisor`](crate::Hypervisor).
@@ -63,6 +63,20 @@ pub enum HostRequest {
     StartDomain {
         name: String,
         owner: Owner,
+    },
+    ShutdownDomain {
+        name: String,
+        owner: Owner,
+    },
+    SuspendDomain {
+        name: String,
+        owner: Owner,
+    },
+    SetLink {
+        domain: String,
+        owner: Owner,
+        nic: NicSpec,
+        connected: bool,
     },
     DestroyDomain {
         name: String,
@@ -151,6 +165,12 @@ impl HostRequest {
             Self::DeleteVolume { name } => format!("delete volume {name}"),
             Self::DefineDomain { spec } => format!("define domain {}", spec.name),
             Self::StartDomain { name, .. } => format!("start domain {name}"),
+            Self::ShutdownDomain { name, .. } => format!("shut domain {name} down"),
+            Self::SuspendDomain { name, .. } => format!("suspend domain {name}"),
+            Self::SetLink { domain, nic, connected, .. } => {
+                let action = if *connected { "connect" } else { "disconnect" };
+                format!("{action} network card {} of domain {domain}", nic.mac)
+            }
             Self::DestroyDomain { name, .. } => format!("power off domain {name}"),
             Self::UndefineDomain { name, .. } => format!("undefine domain {name}"),
             Self::DisownDomain { name, .. } => format!("disown domain {name}"),

@@ -120,13 +120,15 @@ pub struct DomainInfo {
     pub spec_hash: Option<String>,
     /// Power state.
     pub power: PowerState,
+    /// Whether all network cards are connected to their networks. Always true if the domain is off.
+    pub connected: bool,
     /// Whether the guest agent has opened its channel; `None` if the host cannot tell.
     pub agent_connected: Option<bool>,
     /// Memory in bytes.
     pub memory_bytes: u64,
     /// Virtual processors.
     pub cpus: u32,
-    /// Serials of the disks that were attached while the domain is running, beyond those of its definition.
+    /// Serials of the disks that were attached while the domain is running, without those of its definition.
     /// Empty for domains without Seedbed's metadata.
     pub hotplugged_disks: Vec<String>,
     /// Whether the first disk has a snapshot; `None` if the host has no snapshots.
@@ -181,13 +183,26 @@ pub struct NetworkSpec {
     pub bridge: String,
     /// Address range. The host has the first address.
     pub cidr: Ipv4Net,
-    /// DNS domain, which the host resolves on its address in this network.
+    /// DNS domain of the machines, which the host resolves on its address in this network. Machines search it for short
+    /// names.
     pub dns_domain: String,
+    /// DNS domains in which every name has the same address. They must not be part of `dns_domain`: otherwise, machines would
+    /// find every name of the internet in them.
+    pub wildcard_domains: Vec<WildcardDomain>,
     /// Initial DHCP reservations. They are not compared with those of an existing network, which may have
     /// more.
     pub reservations: Vec<Reservation>,
     /// Owner.
     pub owner: Owner,
+}
+
+/// A DNS domain in which every name has the same address, as has the domain itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WildcardDomain {
+    /// Name of the domain.
+    pub name: String,
+    /// Address of all names.
+    pub address: Ipv4Addr,
 }
 
 /// A DHCP reservation: an address for one network card.
@@ -259,6 +274,9 @@ pub struct DiskSpec {
     pub format: VolumeFormat,
     /// Whether the guest can only read the disk.
     pub read_only: bool,
+    /// Identifies an extra disk in the guest, as `/dev/disk/by-id/virtio-<serial>`. The root disk and the cloud-init
+    /// volume have none.
+    pub serial: Option<String>,
 }
 
 /// A read-only disk that is attached to a running domain.

@@ -96,7 +96,12 @@ async fn domain_start_requires_disks_and_network() {
     let fixture = fixture();
     let owner = fixture.owner(0);
     let spec = DomainSpec {
-        disks: vec![DiskSpec { volume: "disk".to_owned(), format: VolumeFormat::Qcow2, read_only: false }],
+        disks: vec![DiskSpec {
+            volume: "disk".to_owned(),
+            format: VolumeFormat::Qcow2,
+            read_only: false,
+            serial: None,
+        }],
         nics: vec![NicSpec { network: "net".to_owned(), mac: "52:54:00:00:00:01".to_owned() }],
         ..machine("default.m")
     };
@@ -115,7 +120,8 @@ async fn domain_start_requires_disks_and_network() {
         name: "net".to_owned(),
         bridge: fixture.bridge.clone(),
         cidr: fixture.cidr,
-        dns_domain: "demo.seedbed.test".to_owned(),
+        dns_domain: "demo.seedbed".to_owned(),
+        wildcard_domains: Vec::new(),
         reservations: Vec::new(),
         owner: owner.clone(),
     };
@@ -161,7 +167,8 @@ async fn networks_cannot_share_range_or_bridge() {
         name: name.to_owned(),
         bridge: bridge.to_owned(),
         cidr: cidr.parse().unwrap(),
-        dns_domain: "demo.seedbed.test".to_owned(),
+        dns_domain: "demo.seedbed".to_owned(),
+        wildcard_domains: Vec::new(),
         reservations: Vec::new(),
         owner: fixture.owner(0),
     };

@@ -48,13 +48,14 @@ async fn test_driver_passes_conformance_suite() {
     println!("{report}");
     assert!(report.failed.is_empty(), "{report}");
     let unsupported: Vec<_> = report.unsupported.iter().map(|(name, _)| *name).collect();
-    // The test driver supports neither uploads nor guest agents nor snapshots.
+    // The test driver supports neither uploads nor guest agents nor snapshots, and cannot change network cards.
     assert_eq!(
         unsupported,
         [
             "an upload is idempotent and can back another volume",
             "an invalid upload leaves no volume",
             "the agent of a domain that is off is unresponsive",
+            "a disconnected guest is connected again",
             "running domains share an attached disk",
             "a snapshot is created, committed and reverted",
         ],
@@ -95,7 +96,10 @@ async fn passes_the_suite_on_a_real_host() {
     if let Some(image) = image {
         host.delete_volume(&image.volume).await.unwrap();
     }
-    assert!(report.failed.is_empty() && report.unsupported.is_empty(), "{report}");
+    // Containers cannot be suspended with cgroup v2.
+    let is_expected = |name: &str| domain_type == DomainType::Lxc && name == "a suspended guest is resumed";
+    let mut unsupported = report.unsupported.iter().filter(|(name, _)| !is_expected(name));
+    assert!(report.failed.is_empty() && unsupported.next().is_none(), "{report}");
 }
 
 /// Uploads the guest image of the release.

@@ -11,7 +11,7 @@
 //! | [`cni`] | the `Bridge` pod network: pod CIDRs, routes, masquerading, CNI configuration |
 //! | [`cloudinit`] | cloud-init user data and metadata, and the CIDATA disk image |
 //! | [`containerd`] | registry mirrors and trusted certificate authorities |
-//! | [`job`] | scripts that turn a guest into a node, and their files |
+//! | [`job`] | scripts that turn a guest into a node, and their files, such as the configuration of keepalived |
 //! | [`upgrade`] | scripts that upgrade a node or roll it back |
 
 pub mod cloudinit;
@@ -23,3 +23,4 @@ pub mod job;
 pub mod patch;
 pub mod timing;
 pub mod upgrade;
+mod virtual_ip;

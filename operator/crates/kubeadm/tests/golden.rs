@@ -36,6 +36,19 @@ fn join_relaxed() {
 }
 
 #[test]
+fn join_control_plane() {
+    let mut input = join(TimingProfile::Standard);
+    input.node.name = "demo-cp-1".into();
+    input.is_control_plane = true;
+    let machine = Machine { virtual_ip: Some([192, 168, 100, 2].into()), ..common::machine("demo-cp-1", 11) };
+    let pki = ClusterPki::generate(1_800_000_000).unwrap();
+    let mut job = job::join_control_plane(render_join(&input).unwrap(), &pki, &machine).unwrap();
+    assert!(job.files.iter().any(|file| file.path.ends_with("/etc/kubernetes/pki/etcd/ca.key")));
+    job.files.retain(|file| !file.path.contains("/pki/"));
+    insta::assert_snapshot!(listing(&job.files) + &job.script);
+}
+
+#[test]
 fn etcd_3_5_gets_no_etcd_3_6_arguments() {
     for (version, expected) in [("v1.33.9", false), ("v1.34.0", true), ("v1.36.3", true)] {
         let mut input = init(TimingProfile::Relaxed);
@@ -110,6 +123,7 @@ fn control_plane_script() {
     let machine = Machine {
         files: vec![GuestFile::public("/etc/motd", "hello\n")],
         containerd: containerd(),
+        virtual_ip: Some([192, 168, 100, 2].into()),
         pre_commands: vec!["echo 'it''s' > /tmp/a".into(), "sysctl -w vm.max_map_count=262144".into()],
         post_commands: vec!["kubectl get nodes".into()],
         ..machine("demo-cp-0", 10)

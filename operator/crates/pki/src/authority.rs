@@ -3,8 +3,9 @@
 use std::{fmt, net::IpAddr, time::Duration};
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType, date_time_ymd,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, GeneralSubtree,
+    IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType,
+    date_time_ymd,
 };
 use x509_parser::certificate::X509Certificate;
 
@@ -21,6 +22,9 @@ pub struct Lifetime {
     /// The last second in which the certificate is valid.
     pub not_after: i64,
 }
+
+/// The lifetime of CAs: ten years, the same as kubeadm uses.
+pub(crate) const AUTHORITY_LIFETIME: Duration = Duration::from_hours(10 * 365 * 24);
 
 /// The number of seconds by which certificates are backdated. The clock of a guest that was just started or restored can
 /// be behind. kubeadm backdates certificates by five minutes for the same reason.
@@ -80,6 +84,25 @@ impl CertificateAuthority {
         ];
         // kubeadm also adds the common name as a DNS name, because some TLS libraries warn about certificates without one.
         params.subject_alt_names = vec![dns_name(&what, common_name)?];
+        Self::self_signed(what, &params)
+    }
+
+    /// Generates a self-signed CA for one DNS domain, valid for ten years from `now` (in seconds since
+    /// 1970-01-01T00:00:00Z). Clients reject its certificates for other names; see RFC 5280, section 4.2.1.10.
+    pub fn generate_for_domain(domain: &str, now: i64) -> Result<Self, PkiError> {
+        let what = format!("certificate authority for {domain}");
+        let lifetime = Lifetime::starting(now, AUTHORITY_LIFETIME);
+        let mut params = certificate_params(&what, &format!("Seedbed CA for {domain}"), None, lifetime)?;
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        params.name_constraints = Some(NameConstraints {
+            permitted_subtrees: vec![GeneralSubtree::DnsName(domain.to_owned())],
+            excluded_subtrees: Vec::new(),
+        });
+        Self::self_signed(what, &params)
+    }
+
+    fn self_signed(what: String, params: &CertificateParams) -> Result<Self, PkiError> {
         let key = new_key(&what)?;
         let certificate = params.self_signed(&key).map_err(|source| PkiError::Generate { what, source })?;
         Ok(Self { cert_pem: certificate.pem(), key_pem: key.serialize_pem() })

@@ -1,7 +1,6 @@
 //! The certificate authorities and keys of a cluster.
 
-use std::time::Duration;
-
+use super::authority::AUTHORITY_LIFETIME;
 use super::{CertificateAuthority, KeyPairPem, Lifetime, PkiError};
 
 /// The common name of the cluster CA, the same as kubeadm uses.
@@ -10,9 +9,6 @@ pub const KUBERNETES_CA_NAME: &str = "kubernetes";
 pub const ETCD_CA_NAME: &str = "etcd-ca";
 /// The common name of the front proxy CA, the same as kubeadm uses.
 pub const FRONT_PROXY_CA_NAME: &str = "front-proxy-ca";
-
-/// The lifetime of CAs: ten years, the same as kubeadm uses.
-const AUTHORITY_LIFETIME: Duration = Duration::from_hours(10 * 365 * 24);
 
 /// The CAs and keys of a cluster. Without them, kubeadm would generate its own on the first control plane node.
 #[derive(Clone, Debug, PartialEq, Eq)]

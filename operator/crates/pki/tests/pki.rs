@@ -122,6 +122,23 @@ fn server_certificate_has_names_and_addresses() {
 }
 
 #[test]
+fn authority_for_a_domain_signs_only_its_names() {
+    let ca = CertificateAuthority::generate_for_domain("seedbed.test", NOW).unwrap();
+    with_certificate(&ca.cert_pem, |certificate| {
+        let constraints = certificate.name_constraints().unwrap().unwrap();
+        let permitted = constraints.value.permitted_subtrees.as_ref().unwrap();
+        assert_eq!(
+            permitted.iter().map(|tree| &tree.base).collect::<Vec<_>>(),
+            [&GeneralName::DNSName("seedbed.test")]
+        );
+        assert!(constraints.critical && certificate.is_ca());
+    });
+    let issued =
+        ca.server_certificate("web", &["*.demo.seedbed.test"], &[], Lifetime::starting(NOW, DAY)).unwrap();
+    assert_signed_by(&issued.cert_pem, &ca.cert_pem);
+}
+
+#[test]
 fn certificate_is_renewed_when_a_third_of_its_lifetime_is_left() {
     let ca = CertificateAuthority::generate("ca", Lifetime::starting(NOW, 365 * DAY)).unwrap();
     let lifetime = Lifetime::of_certificate("ca", &ca.cert_pem).unwrap();

@@ -6,12 +6,13 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
-use seedbed_crds::{BootstrapPhase, IntOrPercent, MachineRole};
+use seedbed_crds::{BootstrapPhase, DesiredPowerState, IntOrPercent, MachineRole, NetworkConnection};
 use seedbed_planner::Observed;
 use seedbed_planner::capacity::{self, HostCapacity, ResourceRequest};
 use seedbed_planner::ipam;
 use seedbed_planner::machine::{
     self, BootstrapAttempt, ControlPlane, Domain, Job, JoinAfter, MachineObservation, Network, Node, Power,
+    Shutdown,
 };
 use seedbed_planner::node_pool::{self, DeletionProgress, PoolMachine, Rollout};
 
@@ -20,19 +21,25 @@ fn ready() -> MachineObservation {
     MachineObservation {
         role: MachineRole::Worker,
         paused: false,
+        desired_power: DesiredPowerState::Running,
+        desired_connection: NetworkConnection::Connected,
+        restart: None,
+        shutdown: Shutdown::NotStarted,
         capacity: Observed::Known(Ok(())),
         release: Observed::Known(Ok(())),
         network: Network::Up,
         address: Some(Ipv4Addr::new(10, 64, 0, 10)),
         reserved: Observed::Known(true),
         root_volume: Observed::Known(true),
+        extra_volumes: Observed::Known(true),
         cidata_volume: Observed::Known(true),
-        domain: Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None })),
+        domain: Observed::Known(Some(Domain { power: Power::Running, connected: true, foreign_owner: None })),
         agent: Observed::Known(true),
         attempt: Some(BootstrapAttempt { phase: BootstrapPhase::Succeeded, number: 1 }),
         job: Observed::Known(Job::Succeeded),
         retry_due: true,
         keys: true,
+        joins: true,
         accepts_joins: Observed::Known(true),
         join_after: JoinAfter::ControlPlaneNode,
         control_plane: Observed::Known(ControlPlane::Ready),

@@ -13,8 +13,20 @@ pub const REMOVAL: &str = "removal";
 pub struct DesiredAddon {
     /// The name.
     pub name: String,
-    /// Identifies the settings. It changes with them.
+    /// Identifies the settings and the minor version of Kubernetes; see [`addon_revision`](crate::names::addon_revision).
     pub revision: String,
+    /// Whether it is the pod network, without which nodes are not Ready.
+    pub is_network: bool,
+}
+
+impl DesiredAddon {
+    /// Returns true if the Job has installed these settings, perhaps for an earlier version of Kubernetes.
+    pub fn is_installed_by(&self, job: &AddonJob) -> bool {
+        let settings = |revision: &str| revision.split('-').next().map(str::to_owned);
+        job.addon == self.name
+            && job.state == ChildJobState::Complete
+            && settings(&job.revision) == settings(&self.revision)
+    }
 }
 
 /// A Job in the cluster.
@@ -31,6 +43,8 @@ pub struct AddonJob {
 /// A change of the Jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AddonAction {
+    /// Issue the certificate for ingresses.
+    IssueCertificate,
     /// Create the Job that installs this add-on with its current settings.
     Install(String),
     /// Create the Job that removes this add-on.
@@ -39,9 +53,35 @@ pub enum AddonAction {
     DeleteJob(String, String),
 }
 
-/// Returns the next change, or `None` if there is nothing to do but wait. One Job runs at a time, so that add-ons take little
-/// memory and processor time from workloads.
-pub fn next(desired: &[DesiredAddon], jobs: &[AddonJob]) -> Option<AddonAction> {
+/// What a cluster has of its add-ons.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AddonObservation {
+    /// The Jobs that installed or removed add-ons, or are doing so.
+    pub jobs: Vec<AddonJob>,
+    /// Whether the certificate for ingresses exists and is valid for long enough.
+    pub has_certificate: bool,
+    /// Whether the node of the control plane is Ready, on which the Jobs run.
+    pub node_ready: bool,
+}
+
+/// Returns the next change, or `None` if there is nothing to do but wait.
+pub fn next(desired: &[DesiredAddon], observed: &AddonObservation) -> Option<AddonAction> {
+    if !observed.node_ready {
+        // Only the Job and the pods of a pod network start on such a node.
+        let network: Vec<_> = desired.iter().filter(|addon| addon.is_network).cloned().collect();
+        let is_of_network = |job: &&AddonJob| network.iter().any(|addon| addon.name == job.addon);
+        let jobs: Vec<_> = observed.jobs.iter().filter(is_of_network).cloned().collect();
+        return next_job(&network, &jobs);
+    }
+    // Any add-on may need the certificate.
+    if !observed.has_certificate && desired.iter().any(|addon| !addon.is_network) {
+        return Some(AddonAction::IssueCertificate);
+    }
+    next_job(desired, &observed.jobs)
+}
+
+/// One Job runs at a time, so that add-ons take little memory and processor time from workloads.
+fn next_job(desired: &[DesiredAddon], jobs: &[AddonJob]) -> Option<AddonAction> {
     let wanted = |job: &AddonJob| match desired.iter().find(|addon| addon.name == job.addon) {
         Some(addon) => job.revision == addon.revision,
         None => job.revision == REMOVAL,
@@ -85,14 +125,19 @@ mod tests {
     use super::*;
 
     fn addon(name: &str, revision: &str) -> DesiredAddon {
-        DesiredAddon { name: name.to_owned(), revision: revision.to_owned() }
+        DesiredAddon { name: name.to_owned(), revision: revision.to_owned(), is_network: false }
+    }
+
+    /// Returns the observation of a cluster with a Ready node.
+    fn with_jobs(jobs: &[AddonJob]) -> AddonObservation {
+        AddonObservation { jobs: jobs.to_vec(), has_certificate: true, node_ready: true }
     }
 
     /// Lets the operator act and every Job succeed, until nothing is left to do. Returns the changes.
     fn settle(desired: &[DesiredAddon], jobs: &mut Vec<AddonJob>) -> Vec<AddonAction> {
         let mut actions = Vec::new();
         loop {
-            let Some(action) = next(desired, jobs) else {
+            let Some(action) = next(desired, &with_jobs(jobs)) else {
                 let Some(running) = jobs.iter_mut().find(|job| job.state == ChildJobState::Running) else {
                     return actions;
                 };
@@ -109,6 +154,7 @@ mod tests {
                     create(name, &addon.revision);
                 }
                 AddonAction::Remove(name) => create(name, REMOVAL),
+                AddonAction::IssueCertificate => panic!("it exists"),
                 AddonAction::DeleteJob(name, revision) => {
                     jobs.retain(|job| (&job.addon, &job.revision) != (name, revision));
                 }
@@ -136,17 +182,54 @@ mod tests {
     }
 
     #[test]
+    fn certificate_is_issued_before_the_first_addon_is_installed() {
+        let observed = AddonObservation { has_certificate: false, ..with_jobs(&[]) };
+        assert_eq!(next(&[addon("a", "1")], &observed), Some(AddonAction::IssueCertificate));
+        assert_eq!(next(&[], &observed), None, "nothing uses it");
+    }
+
+    /// Nodes become Ready only with the pod network, so its Job must not wait for them.
+    #[test]
+    fn pod_network_is_installed_before_the_node_is_ready() {
+        let desired = [DesiredAddon { is_network: true, ..addon("flannel", "1") }, addon("a", "1")];
+        let not_ready = |jobs: &[AddonJob]| AddonObservation { node_ready: false, ..with_jobs(jobs) };
+        assert_eq!(next(&desired, &not_ready(&[])), Some(AddonAction::Install("flannel".into())));
+        let job = |addon: &str| AddonJob {
+            addon: addon.into(),
+            revision: "1".into(),
+            state: ChildJobState::Complete,
+        };
+        assert_eq!(next(&desired, &not_ready(&[job("flannel")])), None);
+        assert_eq!(next(&desired, &with_jobs(&[job("flannel")])), Some(AddonAction::Install("a".into())));
+        let removed = [job("flannel"), job("removed")];
+        assert_eq!(next(&desired, &not_ready(&removed)), None, "its removal needs a Ready node");
+    }
+
+    #[test]
+    fn addon_stays_installed_while_kubernetes_is_upgraded() {
+        let old = AddonJob { addon: "a".into(), revision: "1-35".into(), state: ChildJobState::Complete };
+        assert!(addon("a", "1-36").is_installed_by(&old));
+        assert!(!addon("a", "2-35").is_installed_by(&old));
+        let again = next(&[addon("a", "1-36")], &with_jobs(&[old]));
+        assert_eq!(
+            again,
+            Some(AddonAction::Install("a".into())),
+            "Helm renders the chart for the new version"
+        );
+    }
+
+    #[test]
     fn corrected_addon_replaces_the_job_that_cannot_finish() {
         let job = |state| AddonJob { addon: "a".into(), revision: "1".into(), state };
         let corrected = [addon("a", "2")];
         let delete = Some(AddonAction::DeleteJob("a".into(), "1".into()));
-        assert_eq!(next(&corrected, &[job(ChildJobState::Running)]), delete);
+        assert_eq!(next(&corrected, &with_jobs(&[job(ChildJobState::Running)])), delete);
         let failed = job(ChildJobState::Failed(String::new()));
         assert_eq!(
-            next(&[addon("a", "1")], std::slice::from_ref(&failed)),
+            next(&[addon("a", "1")], &with_jobs(std::slice::from_ref(&failed))),
             None,
             "the same settings fail again"
         );
-        assert_eq!(next(&corrected, &[failed]), Some(AddonAction::Install("a".into())));
+        assert_eq!(next(&corrected, &with_jobs(&[failed])), Some(AddonAction::Install("a".into())));
     }
 }

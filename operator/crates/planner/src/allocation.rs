@@ -156,6 +156,14 @@ impl Allocations {
         next
     }
 
+    /// Returns the allocations without those of machines that do not exist. `exists` takes a UID.
+    #[must_use]
+    pub fn retain(&self, exists: impl Fn(&str) -> bool) -> Self {
+        let mut next = self.clone();
+        next.machines.retain(|_, machine| exists(&machine.uid));
+        next
+    }
+
     /// Returns the allocations of the machine with that name and UID.
     pub fn machine(&self, machine: &str, uid: &str) -> Option<&MachineAllocation> {
         self.machines.get(machine).filter(|m| m.uid == uid)

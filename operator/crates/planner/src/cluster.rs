@@ -5,13 +5,17 @@ use seedbed_crds::conditions::Reason;
 use seedbed_mutations::mutation;
 
 use crate::Observed;
+use crate::control_plane;
 use crate::decision::{self, RequeueHint, stalled, unknown, wait};
+use crate::health_check::Verdict;
 use crate::upgrade::version_target::VersionDecision;
 
 /// An observed control plane machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct ControlPlaneMachine {
+    /// The index in the machine's name.
+    pub index: u32,
     /// Whether the machine matches the current spec.
     pub up_to_date: bool,
     /// Whether the machine is being deleted.
@@ -20,6 +24,8 @@ pub struct ControlPlaneMachine {
     pub kubeadm_started: bool,
     /// Whether kubeadm succeeded on the machine.
     pub bootstrapped: bool,
+    /// Whether the machine is Ready.
+    pub ready: bool,
 }
 
 /// The observed state of a cluster that is not being deleted.
@@ -58,10 +64,16 @@ pub struct ClusterObservation {
     pub initialized: bool,
     /// Whether the allocations record the initialization too. The status alone can be lost.
     pub initialized_persisted: bool,
+    /// `spec.controlPlane.replicas`.
+    pub desired_control_planes: usize,
     /// The control plane machines.
     pub control_planes: Vec<ControlPlaneMachine>,
+    /// The result of `spec.machineHealthCheck`.
+    pub health: Verdict,
     /// Whether the address of the API server is known.
     pub endpoint_known: bool,
+    /// Whether an upgrade of the cluster has started and not completed.
+    pub upgrading: bool,
     /// What the version in the spec requires. `None` until the control plane is initialized.
     pub version: Option<VersionDecision>,
     /// The names of finished upgrades that exceed the history limit.
@@ -128,15 +140,19 @@ crate::effect::effects! {
         UpdateSecretOwners => "updating the owner references of the Secrets",
         /// Create and start the network.
         EnsureNetwork => "creating the network",
-        /// Delete the network's DHCP reservations that no machine is allocated.
+        /// Delete allocations and DHCP reservations of machines that do not exist.
         DeleteStaleReservations => "deleting stale DHCP reservations",
         /// Restore missing DHCP reservations of running machines.
         RestoreReservations => "restoring missing DHCP reservations",
         /// Delete nodes whose machines no longer exist. They remain if the cluster's API was unreachable when
         /// the machine was deleted, or if an older snapshot was restored.
         DeleteOrphanedNodes => "deleting orphaned nodes",
-        /// Create the `DevMachine` of the control plane.
+        /// Delete the `DevMachine` of a node that has not been Ready for too long.
+        ReplaceUnhealthyMachine => "replacing a machine whose node is not Ready",
+        /// Create the `DevMachine` of the first control plane.
         CreateControlPlane => "creating the control plane machine",
+        /// Create or delete the `DevMachine` of a further control plane.
+        ScaleControlPlane => "changing the number of control plane machines",
         /// Delete the `DevMachine` of a control plane that was never initialized and does not match the
         /// current spec.
         ReplaceControlPlane => "replacing the control plane machine",
@@ -166,9 +182,16 @@ crate::effect::effects! {
 }
 
 impl Effect {
-    /// Returns true if the effect only concerns upgrades or add-ons, and leaves the cluster itself as it is.
+    /// Returns true if the cluster works as before while the effect is executed.
     pub fn keeps_cluster(self) -> bool {
-        matches!(self, Self::ChangeAddons | Self::CreateUpgrade | Self::DeleteUpgrades)
+        matches!(
+            self,
+            Self::ScaleControlPlane
+                | Self::ReplaceUnhealthyMachine
+                | Self::ChangeAddons
+                | Self::CreateUpgrade
+                | Self::DeleteUpgrades
+        )
     }
 
     /// Returns true if only a watch shows the result of the effect. A reconcile that runs before the watch
@@ -177,8 +200,11 @@ impl Effect {
         matches!(
             self,
             Self::RestoreAllocations
+                | Self::DeleteStaleReservations
                 | Self::DeleteOrphanedNodes
                 | Self::CreateControlPlane
+                | Self::ScaleControlPlane
+                | Self::ReplaceUnhealthyMachine
                 | Self::ReplaceControlPlane
                 | Self::DeleteMachines
                 | Self::CreateUpgrade
@@ -264,8 +290,19 @@ pub fn decide(observed: &ClusterObservation) -> Decision {
     if observed.orphaned_nodes {
         return Decision::Run(Effect::DeleteOrphanedNodes);
     }
+    // The steps of an upgrade name the machines. One that has not started waits for these changes.
+    if !observed.upgrading
+        && observed.initialized
+        && control_plane::next_change(observed.desired_control_planes, &observed.control_planes).is_some()
+    {
+        return Decision::Run(Effect::ScaleControlPlane);
+    }
+    if !observed.upgrading && matches!(observed.health, Verdict::Replace(_)) {
+        return Decision::Run(Effect::ReplaceUnhealthyMachine);
+    }
     // An upgrade restarts the API server, which interrupts Helm.
-    if observed.addons_outdated && !matches!(observed.version, Some(VersionDecision::InProgress(_))) {
+    let is_upgrading = observed.upgrading || matches!(observed.version, Some(VersionDecision::InProgress(_)));
+    if observed.addons_outdated && !is_upgrading {
         return Decision::Run(Effect::ChangeAddons);
     }
     match &observed.version {
@@ -387,6 +424,9 @@ mod tests {
             kubeconfig: false,
             initialized: false,
             initialized_persisted: false,
+            desired_control_planes: 1,
+            health: Verdict::Healthy,
+            upgrading: false,
             control_planes: Vec::new(),
             endpoint_known: false,
             version: None,
@@ -395,7 +435,14 @@ mod tests {
     }
 
     fn control_plane_machine(kubeadm_started: bool) -> ControlPlaneMachine {
-        ControlPlaneMachine { up_to_date: true, deleting: false, kubeadm_started, bootstrapped: false }
+        ControlPlaneMachine {
+            index: 0,
+            up_to_date: true,
+            deleting: false,
+            kubeadm_started,
+            bootstrapped: false,
+            ready: false,
+        }
     }
 
     /// Returns the cluster after the effect. A control plane machine is allocated its address at once.
@@ -571,6 +618,34 @@ mod tests {
             decide(&observed),
             Decision::Wait(Wait { reason: Reason::NotInitialized, stalled: true, .. })
         ));
+    }
+
+    #[test]
+    fn control_plane_grows_only_once_it_is_initialized_and_not_upgraded() {
+        let ready = ControlPlaneMachine { bootstrapped: true, ready: true, ..control_plane_machine(true) };
+        let mut observed = ClusterObservation {
+            allocations: AllocationState::Stored,
+            pki: true,
+            network: Observed::Known(NetworkState::Active),
+            desired_control_planes: 3,
+            control_planes: vec![ready],
+            kubeconfig: true,
+            ..new_cluster()
+        };
+        assert_eq!(decide(&observed), Decision::Done);
+        (observed.initialized, observed.initialized_persisted) = (true, true);
+        assert_eq!(decide(&observed), Decision::Run(Effect::ScaleControlPlane));
+        // An upgrade starts only after this change.
+        observed.version = Some(VersionDecision::InProgress("demo-v1-36-3".into()));
+        assert_eq!(decide(&observed), Decision::Run(Effect::ScaleControlPlane));
+        observed.upgrading = true;
+        assert_eq!(decide(&observed), Decision::Done);
+        // Nor is a machine replaced during an upgrade.
+        observed.desired_control_planes = 1;
+        observed.health = Verdict::Replace("demo-workers-0".into());
+        assert_eq!(decide(&observed), Decision::Done);
+        observed.upgrading = false;
+        assert_eq!(decide(&observed), Decision::Run(Effect::ReplaceUnhealthyMachine));
     }
 
     #[test]

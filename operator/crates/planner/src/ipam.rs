@@ -8,6 +8,8 @@ use ipnet::Ipv4Net;
 /// The first host index of a machine. The lower ones belong to the gateway and to addresses that are not a
 /// machine's, such as a virtual IP of the API server.
 pub const FIRST_HOST_INDEX: u32 = 10;
+/// The host index of the API server's address.
+const API_SERVER_INDEX: u32 = 2;
 /// Prefix length of the subnet that each node gets from the pod CIDR.
 pub const POD_PREFIX_LEN: u8 = 24;
 /// Prefix length of a node CIDR that Seedbed chooses from the host's range.
@@ -29,17 +31,30 @@ fn last_host_index(node_cidr: Ipv4Net) -> u32 {
     (1u32 << (32 - u32::from(node_cidr.prefix_len())).min(31)).saturating_sub(2)
 }
 
-/// Returns the first and the last address for load balancers: the last fifth of the node CIDR.
+/// Returns the first and the last address for load balancers: the last fifth of the node CIDR, without the address of
+/// the ingress.
 pub fn load_balancer_addresses(node_cidr: &Ipv4Net) -> Option<(Ipv4Addr, Ipv4Addr)> {
-    let last = last_host_index(*node_cidr);
-    Some((address(node_cidr, last - last / 5 + 1)?, address(node_cidr, last)?))
+    Some((
+        address(node_cidr, ingress_index(*node_cidr) + 1)?,
+        address(node_cidr, last_host_index(*node_cidr))?,
+    ))
+}
+
+/// Returns the address of the cluster's ingress controller. All names in the cluster's ingress domain have it.
+pub fn ingress_address(node_cidr: &Ipv4Net) -> Option<Ipv4Addr> {
+    address(node_cidr, ingress_index(*node_cidr))
+}
+
+/// Returns the lowest host index that no machine can have.
+fn ingress_index(node_cidr: Ipv4Net) -> u32 {
+    let last = last_host_index(node_cidr);
+    last - last / 5 + 1
 }
 
 /// Returns the highest host index that a machine of the cluster can have. The addresses of load balancers limit it,
 /// and so does the number of node subnets in the pod CIDR.
 pub fn max_host_index(node_cidr: &Ipv4Net, pod_cidr: &Ipv4Net) -> u32 {
-    let last = last_host_index(*node_cidr);
-    let hosts = last - last / 5;
+    let hosts = ingress_index(*node_cidr) - 1;
     let shares = if pod_cidr.prefix_len() > POD_PREFIX_LEN {
         0
     } else {
@@ -57,6 +72,12 @@ pub fn next_free_host_index(node_cidr: &Ipv4Net, pod_cidr: &Ipv4Net, taken: &BTr
 pub fn address(node_cidr: &Ipv4Net, host_index: u32) -> Option<Ipv4Addr> {
     let ip = Ipv4Addr::from(u32::from(node_cidr.network()).checked_add(host_index)?);
     (node_cidr.contains(&ip) && ip != node_cidr.broadcast()).then_some(ip)
+}
+
+/// Returns the address of the cluster's API server. It belongs to one of the control plane machines at a time.
+pub fn api_server_address(node_cidr: &Ipv4Net) -> Ipv4Addr {
+    // A node CIDR has at least 64 addresses.
+    Ipv4Addr::from(u32::from(node_cidr.network()) | API_SERVER_INDEX)
 }
 
 /// Returns the address of the host on the cluster's network.
@@ -92,11 +113,15 @@ mod tests {
     }
 
     #[test]
-    fn machines_and_load_balancers_share_no_address() {
+    fn machines_ingress_and_load_balancers_share_no_address() {
         for cidr in ["10.64.0.0/24", "10.64.0.0/26", "10.64.0.0/16"].map(net) {
+            assert!(api_server_address(&cidr) < address(&cidr, FIRST_HOST_INDEX).unwrap());
+            assert!(api_server_address(&cidr) > gateway(&cidr).unwrap());
             let (first, last) = load_balancer_addresses(&cidr).unwrap();
             let machine = address(&cidr, max_host_index(&cidr, &net("10.0.0.0/8"))).unwrap();
-            assert_eq!(u32::from(first), u32::from(machine) + 1, "{cidr}");
+            let ingress = ingress_address(&cidr).unwrap();
+            assert_eq!(u32::from(ingress), u32::from(machine) + 1, "{cidr}");
+            assert_eq!(u32::from(first), u32::from(ingress) + 1, "{cidr}");
             assert_eq!(u32::from(last), u32::from(cidr.broadcast()) - 1, "{cidr}");
         }
     }

@@ -9,14 +9,18 @@ pub mod allocation;
 pub mod capacity;
 pub mod cluster;
 pub mod conditions;
+pub mod control_plane;
 pub mod decision;
 pub mod effect;
+pub mod etcd;
+pub mod health_check;
 pub mod ipam;
 pub mod machine;
 pub mod machine_template;
 pub mod names;
 pub mod node_pool;
 mod observed;
+pub mod pod_network;
 pub mod upgrade;
 
 pub use observed::Observed;

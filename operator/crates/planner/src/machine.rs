@@ -4,14 +4,18 @@
 //! decision checks all of them and returns the first step that is missing, so that no step runs twice.
 //! Deletion is the same in reverse.
 
+mod power;
+
 use std::net::Ipv4Addr;
 
 use seedbed_crds::conditions::Reason;
-use seedbed_crds::{BootstrapPhase, MachineRole};
+use seedbed_crds::{BootstrapPhase, DesiredPowerState, MachineRole, NetworkConnection};
 use seedbed_mutations::mutation;
 
 use crate::Observed;
 use crate::decision::{self, RequeueHint, stalled, unknown, wait};
+use crate::etcd::Membership;
+pub use power::{Outage, Restart, Shutdown};
 
 /// How many times kubeadm fails on a machine before it needs the user.
 const MAX_ATTEMPTS: i32 = 3;
@@ -40,6 +44,8 @@ pub enum Network {
 pub struct Domain {
     /// The power state of the domain.
     pub power: Power,
+    /// Whether the host connects the domain to its network. Only observed while the guest is running.
+    pub connected: bool,
     /// The owner in the domain's metadata if it is not this machine.
     pub foreign_owner: Option<String>,
 }
@@ -148,6 +154,14 @@ pub struct MachineObservation {
     pub role: MachineRole,
     /// Whether `spec.paused` of the cluster is set.
     pub paused: bool,
+    /// The power state in the machine's spec.
+    pub desired_power: DesiredPowerState,
+    /// The network connection in the machine's spec.
+    pub desired_connection: NetworkConnection,
+    /// The restart that a user requested and that is not complete.
+    pub restart: Option<Restart>,
+    /// The progress of the guest's shutdown.
+    pub shutdown: Shutdown,
     /// Whether the host has capacity for the machine, if it has no address yet. The error contains the
     /// numbers.
     pub capacity: Observed<Result<(), String>>,
@@ -161,12 +175,16 @@ pub struct MachineObservation {
     pub reserved: Observed<bool>,
     /// Whether the root volume exists.
     pub root_volume: Observed<bool>,
+    /// Whether the volumes of all extra disks exist.
+    pub extra_volumes: Observed<bool>,
     /// Whether the cloud-init volume exists and is complete.
     pub cidata_volume: Observed<bool>,
     /// The libvirt domain.
     pub domain: Observed<Option<Domain>>,
     /// Whether the QEMU guest agent responds.
     pub agent: Observed<bool>,
+    /// Whether the machine joins an existing cluster: it is a worker, or another control plane was initialized.
+    pub joins: bool,
     /// The last attempt to run kubeadm.
     pub attempt: Option<BootstrapAttempt>,
     /// The kubeadm job of the current attempt.
@@ -202,12 +220,26 @@ crate::effect::effects! {
         ReserveAddress => "reserving the address on the network",
         /// Create the root volume, backed by the release's disk image.
         CreateRootVolume => "creating the root volume",
+        /// Create the volumes of the extra disks.
+        CreateExtraVolumes => "creating the volumes of the extra disks",
         /// Create the volume with the cloud-init data.
         CreateCidata => "creating the cloud-init volume",
         /// Define the libvirt domain.
         DefineDomain => "defining the machine",
         /// Start the libvirt domain.
         StartDomain => "starting the machine",
+        /// Resume the suspended libvirt domain.
+        ResumeDomain => "resuming the machine",
+        /// Suspend the libvirt domain.
+        SuspendDomain => "suspending the machine",
+        /// Ask the guest to shut down.
+        ShutDown => "shutting the guest down",
+        /// Remove the request to restart the machine, which is off now.
+        CompleteRestart => "completing the restart",
+        /// Disconnect the libvirt domain from its network.
+        Disconnect => "disconnecting the machine from its network",
+        /// Connect the libvirt domain to its network again.
+        Connect => "connecting the machine to its network",
         /// Record the next attempt to run kubeadm in the status.
         PersistAttempt(i32 = 1) => "recording the next kubeadm attempt",
         /// Start the kubeadm job in the guest. A worker gets a join token first.
@@ -224,6 +256,8 @@ crate::effect::effects! {
         Cordon => "cordoning the node",
         /// Evict the pods from the node.
         Evict => "evicting pods",
+        /// Remove the machine from the members of etcd.
+        RemoveEtcdMember => "removing the machine from etcd",
         /// Delete the node from the child cluster.
         DeleteNode => "deleting the node from the cluster",
         /// Power off the libvirt domain without a shutdown.
@@ -269,15 +303,7 @@ pub fn decide(observed: &MachineObservation) -> Decision {
                 "the host has a domain of the same name that does not belong to this machine ({whose}): give the cluster or pool of this machine another name, or delete the domain if nobody needs it"
             ),
         ),
-        Some(domain) => match domain.power {
-            Power::Off | Power::Crashed => Decision::Run(Effect::StartDomain),
-            Power::Paused => wait(
-                Reason::NotRunning,
-                "the guest is suspended on the host: resume it with virsh resume",
-                RequeueHint::Later,
-            ),
-            Power::Running => decide_bootstrap(observed),
-        },
+        Some(domain) => power::decide(observed, domain),
         None => decide_provisioning(observed),
     }
 }
@@ -307,6 +333,9 @@ fn decide_provisioning(observed: &MachineObservation) -> Decision {
     }
     if !*known!(observed.root_volume, Reason::HostUnreachable) {
         return Decision::Run(Effect::CreateRootVolume);
+    }
+    if !*known!(observed.extra_volumes, Reason::HostUnreachable) {
+        return Decision::Run(Effect::CreateExtraVolumes);
     }
     if observed.network != Network::Up {
         return waiting("network");
@@ -384,7 +413,7 @@ fn start_attempt(observed: &MachineObservation, attempt: i32) -> Decision {
             RequeueHint::Soon,
         );
     }
-    if observed.role == MachineRole::Worker
+    if observed.joins
         && let Some(message) = join_blocked_by(observed)
     {
         return wait(Reason::WaitingForControlPlane, message, RequeueHint::Soon);
@@ -452,6 +481,8 @@ pub struct MachineDeletion {
     pub cluster_deleting: bool,
     /// Whether the virtual machine is retained.
     pub retain: bool,
+    /// Whether a user halted, suspended or isolated the machine. Its pods cannot be evicted then.
+    pub has_outage: bool,
     /// The machine's node. `None` if the control plane was never initialized.
     pub node: Observed<Option<Node>>,
     /// What keeps the node although its deletion was requested.
@@ -461,6 +492,8 @@ pub struct MachineDeletion {
     pub may_be_node: bool,
     /// The pods that are still on the node.
     pub drain: Observed<Drain>,
+    /// The relation of a control plane to etcd.
+    pub etcd: Observed<Membership>,
     /// Whether the drain timeout has passed since the drain started.
     pub drain_overdue: bool,
     /// The libvirt domain.
@@ -488,11 +521,30 @@ pub fn decide_deletion(observed: &MachineDeletion) -> Decision {
             _ => Decision::Run(Effect::RemoveFinalizer),
         };
     }
-    if observed.may_be_node
-        && !observed.cluster_deleting
-        && let Some(decision) = decide_node_removal(observed)
-    {
-        return decision;
+    if observed.may_be_node && !observed.cluster_deleting {
+        let removal = decide_node_removal(observed);
+        // The pods are gone. etcd must not wait for a member that is switched off.
+        if matches!(removal, None | Some(Decision::Run(Effect::DeleteNode))) {
+            let can_leave =
+                matches!(observed.etcd, Observed::Known(Membership::None | Membership::Removable));
+            // Others need the machine's data or its vote, so it has to run until then.
+            if !can_leave
+                && !observed.has_outage
+                && let Some(effect) = start(&observed.domain)
+            {
+                return Decision::Run(effect);
+            }
+            match known!(observed.etcd, Reason::EtcdUnavailable) {
+                Membership::None => {}
+                Membership::Removable => return Decision::Run(Effect::RemoveEtcdMember),
+                Membership::Needed(why) => {
+                    return wait(Reason::EtcdUnavailable, why.clone(), RequeueHint::Later);
+                }
+            }
+        }
+        if let Some(decision) = removal {
+            return decision;
+        }
     }
     if mutation!(VolumesBeforeDomain) && matches!(observed.volumes, Observed::Known(1..)) {
         return Decision::Run(Effect::DeleteVolumes);
@@ -520,6 +572,17 @@ pub fn decide_deletion(observed: &MachineDeletion) -> Decision {
     Decision::Run(Effect::RemoveFinalizer)
 }
 
+/// Returns the next effect until the machine runs; none if it runs or does not exist.
+fn start(domain: &Observed<Option<Domain>>) -> Option<Effect> {
+    let domain = domain.known()?.as_ref().filter(|domain| domain.foreign_owner.is_none())?;
+    match domain.power {
+        Power::Running => None,
+        Power::Off => Some(Effect::StartDomain),
+        Power::Paused => Some(Effect::ResumeDomain),
+        Power::Crashed => Some(Effect::PowerOff),
+    }
+}
+
 /// Decides how to remove the node from a cluster that remains. Returns `None` once the node is deleted or the
 /// drain timeout has passed.
 fn decide_node_removal(observed: &MachineDeletion) -> Option<Decision> {
@@ -530,6 +593,7 @@ fn decide_node_removal(observed: &MachineDeletion) -> Option<Decision> {
             let message = observed.node_blocked.clone().filter(|_| !observed.drain_overdue)?;
             Some(wait(Reason::Deleting, message, RequeueHint::Later))
         }
+        Observed::Known(Some(_)) if observed.has_outage => Some(Decision::Run(Effect::DeleteNode)),
         Observed::Known(Some(node)) => {
             if !node.cordoned && !observed.drain_overdue {
                 return Some(Decision::Run(Effect::Cordon));
@@ -545,7 +609,7 @@ fn decide_node_removal(observed: &MachineDeletion) -> Option<Decision> {
         }
         // An API server that does not respond blocks the deletion only until the drain timeout. The cluster
         // deletes the orphaned node once the API server responds again.
-        Observed::Unknown(_) if observed.drain_overdue => None,
+        Observed::Unknown(_) if observed.drain_overdue || observed.has_outage => None,
         Observed::Unknown(why) => Some(unknown(Reason::ChildClusterUnreachable, why)),
     }
 }

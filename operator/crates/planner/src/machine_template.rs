@@ -40,7 +40,11 @@ struct Template<'a> {
     /// In bytes, because the same size can be written in different ways.
     memory: Option<u64>,
     disk: Option<u64>,
-    cni: &'a seedbed_crds::Cni,
+    /// Names and sizes. Without any, the field is omitted, so that the hashes of machines from earlier versions stay
+    /// valid.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    extra_disks: BTreeMap<&'a str, Option<u64>>,
+    cni: seedbed_crds::Cni,
     containerd: &'a Option<seedbed_crds::Containerd>,
     ssh: &'a Option<seedbed_crds::Ssh>,
     files: Vec<&'a seedbed_crds::NodeFile>,
@@ -85,7 +89,13 @@ impl<'a> Template<'a> {
             cpus: machine.cpus,
             memory: machine.memory.bytes(),
             disk: machine.disk.bytes(),
-            cni: &cluster.cni,
+            extra_disks: machine
+                .extra_disks
+                .iter()
+                .map(|disk| (disk.name.as_str(), disk.size.bytes()))
+                .collect(),
+            // Helm updates the pod network on running nodes.
+            cni: seedbed_crds::Cni { type_: cluster.cni.type_, ..seedbed_crds::Cni::default() },
             containerd: &cluster.containerd,
             ssh: &cluster.ssh,
             secrets: secrets.map(|content| Sha256::digest(content).to_vec()).collect(),
@@ -151,6 +161,32 @@ mod tests {
         let worker = |disk: Value| worker_hash(&cluster(&json!("3Gi")), &pool(&disk), "v1.35.4", &none);
         assert_eq!(worker(json!("20Gi")), worker(json!("20480Mi")));
         assert_ne!(worker(json!("20Gi")), worker(json!("21Gi")));
+    }
+
+    #[test]
+    fn hash_depends_on_extra_disks_but_not_on_their_order() {
+        let hash = |disks: Value| {
+            let mut pool = pool(&json!("20Gi"));
+            pool.machine.extra_disks = serde_json::from_value(disks).unwrap();
+            worker_hash(&cluster(&json!("3Gi")), &pool, "v1.35.4", &FileContents::new())
+        };
+        let (a, b) = (json!({"name": "a", "size": "1Gi"}), json!({"name": "b", "size": "1024Mi"}));
+        assert_eq!(hash(json!([a, b])), hash(json!([b, a])));
+        assert_ne!(hash(json!([a])), hash(json!([b])));
+        assert_ne!(hash(json!([a])), hash(json!([{"name": "a", "size": "2Gi"}])));
+        assert_ne!(hash(json!([a])), hash(json!([])));
+    }
+
+    #[test]
+    fn hash_does_not_depend_on_values_of_the_pod_network() {
+        let hash = |cni: Value| {
+            let mut cluster = cluster(&json!("3Gi"));
+            cluster.cni = serde_json::from_value(cni).unwrap();
+            control_plane_hash(&cluster, &FileContents::new())
+        };
+        let changed = json!({"type": "Flannel", "values": {"flannel": {"backend": "host-gw"}}});
+        assert_eq!(hash(json!({"type": "Flannel"})), hash(changed));
+        assert_ne!(hash(json!({"type": "Flannel"})), hash(json!({"type": "Bridge"})));
     }
 
     #[test]

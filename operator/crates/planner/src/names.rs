@@ -28,6 +28,10 @@ pub const ADDON_REVISION_LABEL: &str = "seedbed.dev/addon-revision";
 pub const ADDON_NAMESPACE_LABEL: &str = "seedbed.dev/addon-namespace";
 /// Annotation with the generation of the cluster's spec, on upgrades that the cluster created.
 pub const GENERATION_ANNOTATION: &str = "seedbed.dev/for-generation";
+/// Annotation that requests a restart of a machine. The operator removes it when the machine is off.
+pub const RESTART_ANNOTATION: &str = "seedbed.dev/restart";
+/// Value of that annotation that cuts the power. With any other value, the guest shuts down first.
+pub const POWER_CUT: &str = "PowerCut";
 /// Finalizer of every object whose deletion requires a clean-up on a host.
 pub const FINALIZER: &str = "seedbed.dev/cleanup";
 
@@ -82,6 +86,14 @@ pub fn dns_zone(namespace: &str, cluster: &str) -> String {
     format!("{cluster}.{namespace}.seedbed")
 }
 
+/// The DNS domain of all ingresses. No domain on the internet ends with `test`; see RFC 6761.
+pub const INGRESS_ZONE: &str = "seedbed.test";
+
+/// Returns the DNS domain in which every name has the address of the cluster's ingress.
+pub fn ingress_domain(namespace: &str, cluster: &str) -> String {
+    format!("{cluster}.{namespace}.{INGRESS_ZONE}")
+}
+
 /// Returns the UUID of a machine's domain.
 pub fn domain_uuid(machine_uid: &str) -> Uuid {
     Uuid::new_v5(&UUID_NAMESPACE, machine_uid.as_bytes())
@@ -113,6 +125,10 @@ const ROOT_SUFFIX: &str = ".root.qcow2";
 const CONTAINER_ROOT_SUFFIX: &str = ".root.raw";
 /// Suffix of the cloud-init volume.
 const CIDATA_SUFFIX: &str = ".cidata.img";
+/// Suffix of the volumes of extra disks, after the name of the disk's device.
+const EXTRA_SUFFIX: &str = ".raw";
+/// Devices of extra disks. The first two disks are the root disk and the cloud-init volume.
+const EXTRA_DEVICES: [&str; 8] = ["vdc", "vdd", "vde", "vdf", "vdg", "vdh", "vdi", "vdj"];
 
 /// Returns the name of a machine's root volume. It contains the machine's UID, which proves whose volume it
 /// is.
@@ -127,7 +143,12 @@ pub fn root_volume(namespace: &str, machine: &str, machine_uid: &str, is_contain
 /// Returns the name of a container machine's root volume. It is short, because Linux stores only 63 bytes of
 /// the path of a loop device's file, and libvirt refuses longer ones.
 pub fn container_root_volume(machine_uid: &str) -> String {
-    format!("{}{CONTAINER_ROOT_SUFFIX}", &digest(&[machine_uid])[..16])
+    format!("{}{CONTAINER_ROOT_SUFFIX}", container_id(machine_uid))
+}
+
+/// Returns the part of a container machine's short volume names that identifies the machine.
+pub fn container_id(machine_uid: &str) -> String {
+    digest(&[machine_uid])[..16].to_owned()
 }
 
 /// Returns the name of the cloud-init volume.
@@ -135,13 +156,46 @@ pub fn cidata_volume(namespace: &str, machine: &str, machine_uid: &str) -> Strin
     format!("{namespace}.{machine}.{machine_uid}{CIDATA_SUFFIX}")
 }
 
-/// Returns the domain and the machine's UID in a volume's name. Returns `None` for other volumes, and for the
-/// root volumes of container machines, whose names are too short to contain them.
+/// Returns the names of the volumes of a machine's extra disks, in the order of its spec.
+pub fn extra_volumes(
+    namespace: &str,
+    machine: &str,
+    machine_uid: &str,
+    is_container: bool,
+    count: usize,
+) -> Vec<String> {
+    let machine =
+        if is_container { container_id(machine_uid) } else { format!("{namespace}.{machine}.{machine_uid}") };
+    EXTRA_DEVICES.iter().take(count).map(|device| format!("{machine}.{device}{EXTRA_SUFFIX}")).collect()
+}
+
+/// Returns the part of an extra disk's volume name that identifies the machine.
+fn machine_of_extra_volume(volume: &str) -> Option<&str> {
+    let (machine, device) = volume.strip_suffix(EXTRA_SUFFIX)?.rsplit_once('.')?;
+    EXTRA_DEVICES.contains(&device).then_some(machine)
+}
+
+/// Returns the domain and the machine's UID in a volume's name. Returns `None` for other volumes, and for those
+/// volumes of container machines whose names are too short to contain them.
 pub fn machine_of_volume(volume: &str) -> Option<(&str, &str)> {
-    let machine = volume.strip_suffix(ROOT_SUFFIX).or_else(|| volume.strip_suffix(CIDATA_SUFFIX))?;
+    let machine = volume
+        .strip_suffix(ROOT_SUFFIX)
+        .or_else(|| volume.strip_suffix(CIDATA_SUFFIX))
+        .or_else(|| machine_of_extra_volume(volume))?;
     let (domain, uid) = machine.rsplit_once('.')?;
     Uuid::try_parse(uid).ok()?;
     Some((domain, uid))
+}
+
+/// Returns the [`container_id`] in a short volume name.
+pub fn container_of_volume(volume: &str) -> Option<&str> {
+    volume.strip_suffix(CONTAINER_ROOT_SUFFIX).or_else(|| machine_of_extra_volume(volume))
+}
+
+/// Returns true if the volume belongs to the machine with that UID, according to its name.
+pub fn is_volume_of(volume: &str, machine_uid: &str) -> bool {
+    machine_of_volume(volume).is_some_and(|(_, uid)| uid == machine_uid)
+        || container_of_volume(volume).is_some_and(|id| id == container_id(machine_uid))
 }
 
 /// Returns the name of a release's file on a host. It contains the file's digest, so that releases share
@@ -166,9 +220,10 @@ pub fn addon_job(addon: &str, revision: &str) -> String {
     format!("addon-{addon}-{revision}")
 }
 
-/// Returns the revision of an add-on's settings. It changes with them.
-pub fn addon_revision(settings: &str) -> String {
-    digest(&[settings])[..8].to_owned()
+/// Returns the revision of an add-on. It starts with a digest of the settings and ends with the minor version of Kubernetes,
+/// because a chart can give other objects for another version.
+pub fn addon_revision(settings: &str, kubernetes_minor: u32) -> String {
+    format!("{}-{kubernetes_minor}", &digest(&[settings])[..8])
 }
 
 /// Returns the value of the role label.
@@ -200,19 +255,45 @@ mod tests {
     #[test]
     fn only_volume_names_with_a_uid_identify_a_machine() {
         let uid = "0f9c0a5e-0000-4000-8000-000000000001";
-        for volume in
-            [root_volume("default", "demo-w-0", uid, false), cidata_volume("default", "demo-w-0", uid)]
-        {
+        let mut volumes = extra_volumes("default", "demo-w-0", uid, false, 2);
+        volumes.push(root_volume("default", "demo-w-0", uid, false));
+        volumes.push(cidata_volume("default", "demo-w-0", uid));
+        for volume in volumes {
             assert_eq!(machine_of_volume(&volume), Some(("default.demo-w-0", uid)));
         }
         for other in [
             &container_root_volume(uid),
+            &extra_volumes("default", "demo-w-0", uid, true, 1)[0],
             "seedbed-base-0f9c.qcow2",
             "default.demo-w-0.root.qcow2",
             "somebody-elses.img",
         ] {
             assert_eq!(machine_of_volume(other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn every_volume_belongs_to_its_machine_only() {
+        let uid = "0f9c0a5e-0000-4000-8000-000000000001";
+        for is_container in [false, true] {
+            let mut volumes = extra_volumes("default", "demo-w-0", uid, is_container, 8);
+            volumes.push(root_volume("default", "demo-w-0", uid, is_container));
+            volumes.push(cidata_volume("default", "demo-w-0", uid));
+            assert_eq!(volumes.len(), 10);
+            for volume in volumes {
+                assert!(is_volume_of(&volume, uid), "{volume}");
+                assert!(!is_volume_of(&volume, "0f9c0a5e-0000-4000-8000-000000000002"), "{volume}");
+            }
+        }
+        assert!(!is_volume_of("somebody-elses.vdc.raw", uid));
+    }
+
+    /// The path of a container machine's disk can have 63 bytes, and `make up` accepts pools that leave 25 for the name.
+    #[test]
+    fn names_of_container_disks_are_short() {
+        let uid = "0f9c0a5e-0000-4000-8000-000000000001";
+        assert_eq!(container_root_volume(uid).len(), 25);
+        assert!(extra_volumes("default", "demo-w-0", uid, true, 8).iter().all(|volume| volume.len() <= 25));
     }
 
     #[test]

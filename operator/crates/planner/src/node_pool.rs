@@ -67,7 +67,8 @@ impl Rollout {
     }
 }
 
-fn resolve(value: &IntOrPercent, of: u32, up: bool) -> u32 {
+/// Returns the number, or the percentage of `of`, rounded up or down.
+pub(crate) fn resolve(value: &IntOrPercent, of: u32, up: bool) -> u32 {
     match value {
         IntOrPercent::Int(n) => u32::try_from(*n).unwrap_or(0),
         IntOrPercent::Percent(text) => {

@@ -112,13 +112,15 @@ fn point_of_no_return(
     }
     if upgrade_state.is_committed() {
         let restores = upgrade.spec.on_failure_after_commit == OnFailureAfterCommit::RestoreSnapshot;
-        let loss = if restores && upgrade_state.outcome().is_none() {
+        let loss = if !restores || upgrade_state.outcome().is_some() {
+            String::new()
+        } else if !upgrade_state.has_single_control_plane() {
+            "; spec.onFailureAfterCommit has no effect, because the snapshot of one control plane cannot replace the data of several".to_owned()
+        } else {
             let since = since(upgrade_state.snapshot_since());
             format!(
                 "; if the upgrade fails, the snapshot is restored, and writes{since} are lost, because spec.onFailureAfterCommit is RestoreSnapshot"
             )
-        } else {
-            String::new()
         };
         let message = format!("the API server may have stored objects that {} cannot read{loss}", entry.from);
         return ConditionUpdate::new(type_, true, Reason::RollbackImpossible, message);

@@ -37,7 +37,8 @@ pub async fn observe(
         paused: scope.cluster.spec.paused,
         cancel: cancel(scope),
         missing_approval: missing_approval(&scope.upgrade, &scope.cluster),
-        restore_on_failure: spec.on_failure_after_commit == OnFailureAfterCommit::RestoreSnapshot,
+        restore_on_failure: spec.on_failure_after_commit == OnFailureAfterCommit::RestoreSnapshot
+            && upgrade_state.has_single_control_plane(),
         soak: spec.soak.into(),
         machines: Vec::new(),
         max_parallel: 1,
@@ -144,6 +145,7 @@ async fn observe_machine(
     }
     let is_kubelet = step.phase == UpgradePhase::Nodes && !is_rolling_back(step);
     let is_pool = is_kubelet && target.machine.spec.pool_ref.is_some();
+    let is_drained = is_kubelet && upgrade_state.drains(step);
     if is_kubelet {
         machine.node = scope
             .child
@@ -155,14 +157,14 @@ async fn observe_machine(
             machine.job = Observed::Known(Job::Succeeded);
             return machine;
         }
-        if is_pool && !is_upgraded && node.is_some_and(|node| !node.cordoned) {
+        if is_drained && !is_upgraded && node.is_some_and(|node| !node.cordoned) {
             // The node is drained before its job starts.
             machine.job = Observed::Known(Job::NotStarted);
             return machine;
         }
     }
     machine.job = job(upgrade_state, step, target, reconciler).await;
-    if is_pool && machine.job == Observed::Known(Job::NotStarted) {
+    if is_drained && machine.job == Observed::Known(Job::NotStarted) {
         machine.drain = Observed::from(scope.child.evictable_pods(&machine.name).await)
             .map(|pods| Drain { remaining: pods.len(), blocked: None });
     }

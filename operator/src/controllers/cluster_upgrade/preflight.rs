@@ -7,12 +7,14 @@ use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
-    ClusterUpgrade, DevCluster, DevMachine, HypervisorHost, NodePool, PreflightFinding, UpgradeStrategy,
+    ClusterUpgrade, Condition, DevCluster, DevMachine, HypervisorHost, NodePool, PreflightFinding,
+    UpgradeStrategy,
 };
 use seedbed_hypervisor::Hypervisor;
 use seedbed_planner::Observed;
 use seedbed_planner::capacity::check_snapshots_fit;
 use seedbed_planner::conditions::ReadySummary;
+use seedbed_planner::machine::Outage;
 use seedbed_planner::upgrade::preflight::{
     self, ClusterInspection, GuestInfo, NodeSummary, Operation, PreflightInput, ReleaseAvailability,
 };
@@ -246,12 +248,18 @@ async fn observe(
         to,
         paused: cluster.spec.paused,
         ready: ready(cluster),
+        addons: addons(cluster),
         operations: operations(upgradable),
         release,
         capacity,
         checks: Vec::new(),
         control_planes: upgradable.control_planes.iter().map(ResourceExt::name_any).collect(),
         machines: upgradable.machines.iter().map(ResourceExt::name_any).collect(),
+        outages: upgradable
+            .machines
+            .iter()
+            .filter_map(|m| Some((m.name_any(), Outage::of(&m.spec)?)))
+            .collect(),
         nodes: view.nodes.map(|nodes| {
             let held = held_machines(cluster, ctx);
             let with_pool =
@@ -335,7 +343,8 @@ async fn check_snapshot_capacity(
     let allocated = ctx.caches.machines_on_host(&name).filter(machine::is_allocated);
     let requested: Vec<_> = allocated.map(|m| resource_request(&m.spec.machine)).collect();
     let disks = upgradable.control_planes.iter();
-    let snapshots = disks.map(|m| resource_request(&m.spec.machine).disk_bytes).sum();
+    // Snapshots do not include extra disks.
+    let snapshots = disks.filter_map(|m| m.spec.machine.disk.bytes()).sum();
     Observed::from(hypervisor.host().await).map(|host_info| {
         let limits = host_capacity(&host_info, &host.spec);
         check_snapshots_fit(&name, &limits, &requested, snapshots)
@@ -350,15 +359,28 @@ fn ready(cluster: &DevCluster) -> Observed<Result<(), String>> {
     let Some(ready) = ready.filter(|_| status.observed_generation == cluster.metadata.generation) else {
         return Observed::Unknown("the operator has not reconciled the current spec yet".to_owned());
     };
-    match ready.status.as_str() {
+    if ready.status == "False" && ready.reason == Reason::Paused.as_str() {
+        return Observed::Known(Ok(()));
+    }
+    is_true(ready)
+}
+
+/// Returns whether the cluster's add-ons are ready. A cluster without add-ons has no such condition.
+fn addons(cluster: &DevCluster) -> Observed<Result<(), String>> {
+    cluster.condition(condition::ADDONS_READY).map_or(Observed::Known(Ok(())), is_true)
+}
+
+/// Returns whether the condition is true, or its reason and message.
+fn is_true(condition: &Condition) -> Observed<Result<(), String>> {
+    let why = || format!("{}: {}", condition.reason, condition.message);
+    match condition.status.as_str() {
         "True" => Observed::Known(Ok(())),
-        "False" if ready.reason == Reason::Paused.as_str() => Observed::Known(Ok(())),
-        "False" => Observed::Known(Err(format!("{}: {}", ready.reason, ready.message))),
-        _ => Observed::Unknown(format!("{}: {}", ready.reason, ready.message)),
+        "False" => Observed::Known(Err(why())),
+        _ => Observed::Unknown(why()),
     }
 }
 
-/// Returns running operations of the cluster's pools and machines.
+/// Returns running operations of the cluster, its pools and its machines.
 fn operations(upgradable: &Upgradable<'_>) -> Vec<Operation> {
     let count_machines = |pool: &NodePool| {
         let name = pool.name_any();
@@ -377,7 +399,16 @@ fn operations(upgradable: &Upgradable<'_>) -> Vec<Operation> {
             what: machine_operation(machine)?,
         })
     });
-    pools.chain(machines).collect()
+    cluster_operation(upgradable).into_iter().chain(pools).chain(machines).collect()
+}
+
+/// Returns the running operation of the control plane: the cluster's status may not know yet that a machine was deleted.
+fn cluster_operation(upgradable: &Upgradable<'_>) -> Option<Operation> {
+    let (desired, found) = (upgradable.cluster.spec.control_plane.replicas, upgradable.control_planes.len());
+    (usize::try_from(desired) != Ok(found)).then(|| Operation {
+        object: format!("DevCluster {}", upgradable.cluster.name_any()),
+        what: format!("{found} control planes exist, spec.controlPlane.replicas is {desired}"),
+    })
 }
 
 /// Returns the running operation of the pool. `machines` is the number of its machines in the cache, which

@@ -1,60 +1,156 @@
-//! Installs, updates and removes the add-ons of a cluster.
+//! Installs, updates and removes the pod network and the add-ons of a cluster, and gives its ingress controller a certificate.
 
-use seedbed_crds::conditions::{Reason, condition};
+mod status;
+
+use std::time::Duration;
+
+use seedbed_crds::conditions::condition;
+use seedbed_crds::{Addon, DevCluster};
+use seedbed_pki::Lifetime;
 use seedbed_planner::Observed;
-use seedbed_planner::addons::{self, AddonAction, AddonJob, DesiredAddon, REMOVAL};
-use seedbed_planner::conditions::{ConditionUpdate, Status};
-use seedbed_planner::names::addon_job;
-use seedbed_planner::upgrade::execution::ChildJobState;
+use seedbed_planner::addons::{self, AddonAction, AddonJob, AddonObservation, DesiredAddon};
+use seedbed_planner::names::{addon_revision, ingress_domain};
+use seedbed_planner::pod_network::{self, ClusterAddresses};
+use seedbed_planner::upgrade::Version;
+use serde_json::{Value, json};
 
 use super::scope::ClusterScope;
-use crate::child::{self, ExistingAddonJob};
-use crate::error::ReconcileError;
+use crate::child::{self, ChildCluster, ExistingAddonJob};
+use crate::cluster_state::access::api_server_address;
+use crate::error::{ReconcileError, StepKind};
+use crate::kube_ext::metadata;
+use crate::reconcile::ControllerContext;
+use crate::render::ClusterPlan;
+use crate::resources::cluster::is_initialized;
 use crate::resources::conditions::HasConditions;
+use crate::resources::machine;
+pub use status::{condition, is_installed, is_working};
 
-/// The Jobs of a cluster's add-ons; none if it neither has nor had any.
-pub type AddonJobs = Option<Observed<Vec<ExistingAddonJob>>>;
+/// The lifetime of the ingress certificate. Apple's systems reject certificates that are valid for more than 825 days; see
+/// <https://support.apple.com/103769>.
+const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(800 * 24);
 
-/// Lists the Jobs once the cluster has nodes.
-pub async fn observe(scope: &ClusterScope) -> AddonJobs {
-    let cluster = &scope.cluster;
+/// What a cluster has of its add-ons.
+pub struct AddonState {
+    /// The Jobs that installed or removed add-ons, or are doing so.
+    jobs: Vec<ExistingAddonJob>,
+    /// Whether the certificate for ingresses exists and is valid for long enough.
+    has_certificate: bool,
+    /// Whether a node of the control plane is Ready.
+    node_ready: bool,
+    /// The version of the API server.
+    version: Version,
+}
+
+/// The state of a cluster's add-ons; none if it neither has nor had any.
+pub type ObservedAddons = Option<Observed<AddonState>>;
+
+/// Returns true if the cluster has add-ons or had any, or if Helm installs its pod network.
+pub fn exist(cluster: &DevCluster) -> bool {
     // The condition remembers add-ons that the spec no longer has.
     let had_addons = cluster.condition(condition::ADDONS_READY).is_some();
-    if cluster.spec.addons.is_empty() && !had_addons {
-        return None;
-    }
-    let is_ready = cluster.condition(condition::CONTROL_PLANE_READY).is_some_and(|c| c.status == "True");
-    Some(match scope.child.as_ref().filter(|_| is_ready) {
-        Some(child) => Observed::from(child.addon_jobs().await),
-        None => Observed::Unknown("the control plane is not ready".to_owned()),
+    !cluster.spec.addons.is_empty() || had_addons || pod_network::release(cluster.spec.cni.type_).is_some()
+}
+
+/// Observes the add-ons once the cluster has nodes. They need not be Ready if Helm installs the pod network.
+pub async fn observe(scope: &ClusterScope, ctx: &ControllerContext) -> ObservedAddons {
+    exist(&scope.cluster).then_some(())?;
+    Some(match (&scope.child, requirements(scope)) {
+        (Some(child), Ok(requirements)) => Observed::from(read(requirements, &**child, ctx).await),
+        (None, _) => Observed::Unknown("the address of the API server is unknown".to_owned()),
+        (_, Err(why)) => Observed::Unknown(why),
     })
 }
 
-/// Returns the next change, or `None` if there is nothing to do but wait.
-pub fn next_action(scope: &ClusterScope, jobs: &AddonJobs) -> Option<AddonAction> {
-    let jobs: Vec<AddonJob> = jobs.as_ref()?.known()?.iter().map(|existing| existing.job.clone()).collect();
-    addons::next(&desired(scope), &jobs)
+/// Returns whether a node of the control plane is Ready, and the version of the API server. The error says what Helm still
+/// waits for.
+fn requirements(scope: &ClusterScope) -> Result<(bool, Version), String> {
+    let cluster = &scope.cluster;
+    let node_ready = scope.control_planes().into_iter().any(machine::is_ready);
+    let installs_network = pod_network::release(cluster.spec.cni.type_).is_some();
+    if !(node_ready || installs_network && is_initialized(cluster, scope.allocations())) {
+        return Err("the control plane is not ready".to_owned());
+    }
+    match &scope.view.api_version {
+        Observed::Known(text) => Version::parse(text).map(|version| (node_ready, version)).ok_or_else(|| {
+            format!("cannot parse the API server's version: found {text:?}, expected for example v1.35.4")
+        }),
+        Observed::Unknown(why) => Err(why.clone()),
+    }
 }
 
-fn desired(scope: &ClusterScope) -> Vec<DesiredAddon> {
-    let addons = scope.cluster.spec.addons.iter();
-    addons
-        .map(|addon| DesiredAddon { name: addon.name.clone(), revision: child::addon_revision(addon) })
-        .collect()
+async fn read(
+    (node_ready, version): (bool, Version),
+    child: &dyn ChildCluster,
+    ctx: &ControllerContext,
+) -> Result<AddonState, ReconcileError> {
+    let now = ctx.clock.now().as_second();
+    // If somebody deleted the authority, there is a new one, which nobody trusts for the old certificate.
+    let ca = ctx.cluster_state.ingress_ca(&ctx.settings.namespace).await?;
+    let has_certificate = child.ingress_certificate().await?.is_some_and(|certificate| {
+        // A certificate that cannot be read is replaced, too.
+        let lifetime = Lifetime::of_certificate("the ingress certificate", &certificate.cert_pem);
+        certificate.ca_pem == ca.cert_pem && lifetime.is_ok_and(|lifetime| !lifetime.needs_renewal(now))
+    });
+    Ok(AddonState { jobs: child.addon_jobs().await?, has_certificate, node_ready, version })
+}
+
+/// Returns the next change, or `None` if there is nothing to do but wait.
+pub fn next_action(scope: &ClusterScope, state: &ObservedAddons) -> Option<AddonAction> {
+    let state = state.as_ref()?.known()?;
+    let observed = AddonObservation {
+        jobs: state.jobs.iter().map(|existing| existing.job.clone()).collect(),
+        has_certificate: state.has_certificate,
+        node_ready: state.node_ready,
+    };
+    addons::next(&desired(&scope.cluster, state.version), &observed)
+}
+
+/// Returns the add-ons, after the pod network.
+fn desired(cluster: &DevCluster, version: Version) -> Vec<DesiredAddon> {
+    let cni = &cluster.spec.cni;
+    // A later operator may install another version of the chart, but not because of that alone.
+    let network = pod_network::release(cni.type_).map(|(name, _)| (name, json!(cni), true));
+    let addons = cluster.spec.addons.iter().map(|addon| (addon.name.as_str(), json!(addon), false));
+    let desired = |(name, settings, is_network): (&str, Value, bool)| DesiredAddon {
+        name: name.to_owned(),
+        revision: addon_revision(&settings.to_string(), version.minor),
+        is_network,
+    };
+    network.into_iter().chain(addons).map(desired).collect()
+}
+
+/// Returns the chart and the values of an add-on or of the pod network.
+fn find_addon(scope: &ClusterScope, name: &str) -> Option<Addon> {
+    let spec = &scope.cluster.spec;
+    if let Some(addon) = spec.addons.iter().find(|addon| addon.name == name) {
+        return Some(addon.clone());
+    }
+    let address = api_server_address(&metadata::name(&scope.cluster), scope.stored.as_ref())?;
+    let endpoint = ClusterPlan::endpoint(address);
+    let addresses =
+        ClusterAddresses { pod_cidr: &spec.network.pod_cidr, api_server: (&endpoint.host, endpoint.port) };
+    pod_network::addon(&spec.cni, addresses).filter(|network| network.name == name)
 }
 
 /// Executes the next change.
-pub async fn execute(scope: &ClusterScope) -> Result<(), ReconcileError> {
+pub async fn execute(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
     let (Some(stored), Some(child)) = (&scope.stored, &scope.child) else {
         return Ok(());
     };
-    let existing = child.addon_jobs().await?;
-    let observed = Some(Observed::Known(existing.clone()));
-    match next_action(scope, &observed) {
+    let Ok(requirements) = requirements(scope) else {
+        return Ok(());
+    };
+    let state = read(requirements, &**child, ctx).await?;
+    let (existing, version) = (state.jobs.clone(), state.version);
+    match next_action(scope, &Some(Observed::Known(state))) {
         None => {}
+        Some(AddonAction::IssueCertificate) => issue_certificate(scope, &**child, ctx).await?,
         Some(AddonAction::Install(name)) => {
-            if let Some(addon) = scope.cluster.spec.addons.iter().find(|addon| addon.name == name) {
-                child.create_job(&child::install_addon(addon, &stored.allocations.node_cidr)).await?;
+            let desired = desired(&scope.cluster, version).into_iter().find(|addon| addon.name == name);
+            if let (Some(addon), Some(desired)) = (find_addon(scope, &name), desired) {
+                let node_cidr = &stored.allocations.node_cidr;
+                child.create_job(&child::install_addon(&addon, &desired.revision, node_cidr)).await?;
             }
         }
         Some(AddonAction::Remove(name)) => {
@@ -72,53 +168,19 @@ pub async fn execute(scope: &ClusterScope) -> Result<(), ReconcileError> {
     Ok(())
 }
 
-/// Returns true while a Job runs. No watch reports its end.
-pub fn is_working(jobs: &AddonJobs) -> bool {
-    let jobs = jobs.as_ref().and_then(Observed::known).into_iter().flatten();
-    jobs.into_iter().any(|existing| existing.job.state == ChildJobState::Running)
-}
-
-/// Returns the condition, unless the cluster neither has nor had add-ons.
-pub fn condition(scope: &ClusterScope, jobs: &AddonJobs) -> Option<ConditionUpdate> {
-    let type_ = condition::ADDONS_READY;
-    let jobs = match jobs.as_ref()? {
-        Observed::Unknown(why) => {
-            let reason = Reason::ChildClusterUnreachable;
-            return Some(ConditionUpdate::new(type_, Status::Unknown, reason, why.clone()));
-        }
-        Observed::Known(jobs) => jobs,
-    };
-    let desired = desired(scope);
-    let job_of = |job: &AddonJob| format!("Job kube-system/{}", addon_job(&job.addon, &job.revision));
-    let failed = jobs.iter().find_map(|existing| match &existing.job.state {
-        ChildJobState::Failed(why) => {
-            Some(format!("{}: {} failed: {why}", existing.job.addon, job_of(&existing.job)))
-        }
-        _ => None,
-    });
-    let working = jobs.iter().find(|existing| existing.job.state == ChildJobState::Running).map(|existing| {
-        let verb = if existing.job.revision == REMOVAL { "removing" } else { "installing" };
-        format!("{verb} {}: {} is running", existing.job.addon, job_of(&existing.job))
-    });
-    let is_installed = |addon: &DesiredAddon| {
-        jobs.iter().any(|existing| {
-            let AddonJob { addon: name, revision, state } = &existing.job;
-            (name, revision) == (&addon.name, &addon.revision) && *state == ChildJobState::Complete
-        })
-    };
-    let missing: Vec<&str> =
-        desired.iter().filter(|addon| !is_installed(addon)).map(|addon| addon.name.as_str()).collect();
-    Some(match (failed, working) {
-        (Some(message), _) => ConditionUpdate::new(type_, false, Reason::AddonFailed, message),
-        (None, Some(message)) => ConditionUpdate::new(type_, false, Reason::InstallingAddons, message),
-        (None, None) if !missing.is_empty() => {
-            let message = format!("not installed yet: {}", missing.join(", "));
-            ConditionUpdate::new(type_, false, Reason::InstallingAddons, message)
-        }
-        (None, None) => {
-            let names: Vec<&str> = desired.iter().map(|addon| addon.name.as_str()).collect();
-            let message = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-            ConditionUpdate::new(type_, true, Reason::AddonsInstalled, message)
-        }
-    })
+/// Issues a certificate for all names in the cluster's ingress domain.
+async fn issue_certificate(
+    scope: &ClusterScope,
+    child: &dyn ChildCluster,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
+    let ca = ctx.cluster_state.ingress_ca(&ctx.settings.namespace).await?;
+    let domain = ingress_domain(&metadata::namespace(&scope.cluster), &metadata::name(&scope.cluster));
+    let names = [format!("*.{domain}"), domain];
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let lifetime = Lifetime::starting(ctx.clock.now().as_second(), CERTIFICATE_LIFETIME);
+    let certificate = ca
+        .server_certificate("seedbed ingress", &names, &[], lifetime)
+        .map_err(|error| ReconcileError::step(StepKind::Pki, error))?;
+    Ok(child.write_ingress_certificate(&certificate, &ca.cert_pem).await?)
 }

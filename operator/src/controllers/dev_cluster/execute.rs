@@ -1,23 +1,29 @@
 //! Executes one effect on a cluster. Every effect is idempotent.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use ipnet::Ipv4Net;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
-use seedbed_crds::{DeletionPolicy, DevCluster, DevMachine, DevMachineSpec, LocalReference, MachineRole};
-use seedbed_hypervisor::{NetworkSpec, Owner};
+use seedbed_crds::{
+    DeletionPolicy, DesiredPowerState, DevCluster, DevMachine, DevMachineSpec, LocalReference, MachineRole,
+    NetworkConnection,
+};
+use seedbed_hypervisor::{NetworkSpec, Owner, WildcardDomain};
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::Effect;
+use seedbed_planner::control_plane::{self, Change};
 use seedbed_planner::{ipam, machine_template, names};
 
-use super::scope::ClusterScope;
-use super::{addons, lost_allocations, observe, orphaned_nodes, upgrades};
-use crate::cluster_state::{allocations, secrets};
+use super::scope::{self, ClusterScope};
+use super::{addons, health_check, lost_allocations, observe, orphaned_nodes, upgrades};
+use crate::cluster_state::{allocations, secrets, upgrade_journal};
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
 use crate::reconcile::delete::delete;
 use crate::reconcile::{ControllerContext, file_contents, finalizer};
+use crate::resources::{machine, worker_version};
 
 /// Executes the effect.
 pub async fn execute(
@@ -40,12 +46,14 @@ pub async fn execute(
         Effect::EnsureNetwork => ensure_network(scope, ctx).await,
         Effect::DeleteStaleReservations => delete_stale_reservations(scope, ctx).await,
         Effect::RestoreReservations => restore_reservations(scope, ctx).await,
-        Effect::CreateControlPlane => create_control_plane(scope, ctx).await,
+        Effect::CreateControlPlane => create_control_plane(scope, 0, &cluster.spec.version, ctx).await,
+        Effect::ScaleControlPlane => scale_control_plane(scope, ctx).await,
+        Effect::ReplaceUnhealthyMachine => health_check::replace(scope, ctx).await,
         Effect::ReplaceControlPlane => delete_machines(&scope.control_planes(), ctx).await,
         Effect::DeleteOrphanedNodes => orphaned_nodes::delete(scope, ctx).await,
         Effect::PersistInitialized => persist_initialized(scope, ctx).await,
         Effect::WriteKubeconfig => ctx.cluster_state.write_kubeconfig(cluster, scope.stored.as_ref()).await,
-        Effect::ChangeAddons => addons::execute(scope).await,
+        Effect::ChangeAddons => addons::execute(scope, ctx).await,
         Effect::CreateUpgrade => upgrades::create(scope, ctx).await,
         Effect::DeleteUpgrades if cluster.metadata.deletion_timestamp.is_some() => {
             upgrades::delete_generated(cluster, ctx).await
@@ -143,20 +151,30 @@ async fn ensure_network(scope: &ClusterScope, ctx: &ControllerContext) -> Result
     let Some(stored) = ctx.cluster_state.reload_allocations(&scope.cluster).await? else {
         return Ok(());
     };
+    let (namespace, name) = (metadata::namespace(&scope.cluster), metadata::name(&scope.cluster));
+    let node_cidr = &stored.allocations.node_cidr;
+    let ingress = ipam::ingress_address(node_cidr)
+        .map(|address| WildcardDomain { name: names::ingress_domain(&namespace, &name), address });
+    // An address needs no DNS record.
+    let api_server_name =
+        scope.cluster.spec.control_plane_endpoint.clone().filter(|host| host.parse::<IpAddr>().is_err());
+    let api_server =
+        api_server_name.map(|name| WildcardDomain { name, address: ipam::api_server_address(node_cidr) });
     let spec = NetworkSpec {
         name: scope.network(),
         bridge: stored.allocations.bridge.clone(),
         cidr: stored.allocations.node_cidr,
-        dns_domain: names::dns_zone(&metadata::namespace(&scope.cluster), &metadata::name(&scope.cluster)),
+        dns_domain: names::dns_zone(&namespace, &name),
+        wildcard_domains: ingress.into_iter().chain(api_server).collect(),
         reservations: allocations::reservations(&stored),
         owner: Owner { seed_uid: Some(ctx.seed_uid.clone()), ..scope.owner() },
     };
     Ok(hypervisor.ensure_network(&spec).await?)
 }
 
-/// Deletes reservations that belong to no machine. It reads the network before the allocations, because every
-/// reservation is allocated first. An address that now belongs to another machine is reserved for that
-/// machine.
+/// Deletes allocations and reservations that belong to no machine: a delayed write can create an allocation after its machine
+/// was deleted. It reads the network before the allocations, because every reservation is allocated first, and the machines
+/// last. An address that now belongs to another machine is reserved for that machine.
 async fn delete_stale_reservations(
     scope: &ClusterScope,
     ctx: &ControllerContext,
@@ -169,6 +187,12 @@ async fn delete_stale_reservations(
     let Some(stored) = ctx.cluster_state.reload_allocations(&scope.cluster).await? else {
         return Ok(());
     };
+    let machines = scope::list_machines(&scope.cluster, ctx).await?;
+    let remaining = observe::current_allocations(&stored, &machines);
+    if remaining != stored.allocations {
+        // The next reconcile deletes the reservations.
+        return ctx.cluster_state.write_allocations(&scope.cluster, &stored, &remaining).await;
+    }
     let allocated = allocations::reservations(&stored);
     for stale in observe::stale_reservations(scope, &stored, found.as_ref()) {
         hypervisor.release_address(&network, &owner, &stale.mac).await?;
@@ -195,9 +219,40 @@ async fn restore_reservations(scope: &ClusterScope, ctx: &ControllerContext) -> 
     Ok(())
 }
 
-async fn create_control_plane(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
+/// Creates or deletes one control plane machine. It reads the machines from the API server, because a stale cache may lack the
+/// last change. The status of an upgrade can be lost, but not its lock.
+async fn scale_control_plane(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
+    if upgrade_journal::is_locked(&ctx.client, &scope.cluster).await? {
+        return Ok(());
+    }
+    let machines = scope::list_machines(&scope.cluster, ctx).await?;
+    let control_planes = machine::control_planes(&machines);
+    let observed: Vec<_> =
+        control_planes.iter().map(|machine| observe::control_plane_machine(machine)).collect();
+    let desired = scope.desired_control_planes();
+    match control_plane::next_change(desired, &observed) {
+        Some(Change::Create(index)) => {
+            // kubeadm joins only a control plane of its own version.
+            let version = worker_version::control_plane_kubelet(&machines);
+            let version = version.unwrap_or(&scope.cluster.spec.version);
+            create_control_plane(scope, index, version, ctx).await
+        }
+        Some(Change::Delete(index)) => {
+            let surplus = control_planes.into_iter().find(|m| machine::control_plane_index(m) == Some(index));
+            delete_machines(surplus.as_slice(), ctx).await
+        }
+        None => Ok(()),
+    }
+}
+
+async fn create_control_plane(
+    scope: &ClusterScope,
+    index: u32,
+    version: &str,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
     let cluster = &scope.cluster;
-    let name = names::control_plane(&metadata::name(cluster), 0);
+    let name = names::control_plane(&metadata::name(cluster), index);
     let files: Vec<_> = cluster.spec.files.iter().collect();
     let contents = file_contents::read(&ctx.client, &metadata::namespace(cluster), &files).await?;
     let contents = contents.map_err(|missing| ReconcileError::step(StepKind::Render, missing))?;
@@ -208,10 +263,12 @@ async fn create_control_plane(scope: &ClusterScope, ctx: &ControllerContext) -> 
         pool_ref: None,
         host_ref: cluster.spec.host_ref.clone(),
         role: MachineRole::ControlPlane,
-        version: cluster.spec.version.clone(),
-        release_ref: ctx.caches.release_ref(cluster, &cluster.spec.version),
+        version: version.to_owned(),
+        release_ref: ctx.caches.release_ref(cluster, version),
         machine: cluster.spec.control_plane.machine.clone(),
         template_hash: machine_template::control_plane_hash(&cluster.spec, &contents),
+        power_state: DesiredPowerState::default(),
+        network: NetworkConnection::default(),
     };
     let mut machine = DevMachine::new(&name, spec);
     machine.metadata = ObjectMeta {

@@ -3,6 +3,7 @@
 
 mod addons;
 mod execute;
+mod health_check;
 mod lost_allocations;
 mod observe;
 mod orphaned_nodes;
@@ -19,6 +20,7 @@ use kube::runtime::controller::Action;
 use seedbed_crds::{DeletionPolicy, DevCluster};
 use seedbed_planner::cluster::{self, Decision};
 use seedbed_planner::effect::Effect as _;
+use seedbed_planner::health_check::Verdict;
 
 use crate::cache::SharedWatches;
 use crate::error::ReconcileError;
@@ -89,8 +91,8 @@ async fn reconcile_normal(
     scope: &ClusterScope,
     ctx: &ControllerContext,
 ) -> Result<Action, ReconcileError> {
-    let addon_jobs = addons::observe(scope).await;
-    let observed = match observe::observe(scope, &addon_jobs, ctx).await {
+    let addons = addons::observe(scope, ctx).await;
+    let observed = match observe::observe(scope, &addons, ctx).await {
         Ok(observed) => observed,
         Err(error) => return report_failure(api, &scope.cluster, OBSERVATION, error, ctx).await,
     };
@@ -103,7 +105,7 @@ async fn reconcile_normal(
         observed: &observed,
         decision: &decision,
         pools: &pools,
-        addon_jobs: &addon_jobs,
+        addons: &addons,
     };
     let status = status::build(&input, ctx.clock.now());
     let postponed = ctx.statuses.write_throttled(api, &scope.cluster, status).await?;
@@ -111,8 +113,11 @@ async fn reconcile_normal(
         return Err(error);
     }
     let mut interval = requeue_after(&decision, cluster::Effect::completes_asynchronously, &*ctx.random);
-    if addons::is_working(&addon_jobs) {
+    if addons::is_working(&addons) {
         interval = interval.min(ADDON_POLL_INTERVAL);
+    }
+    if let Verdict::Due(remaining) = &observed.health {
+        interval = interval.min(remaining.unsigned_abs());
     }
     Ok(Action::requeue(postponed.map_or(interval, |postponed| postponed.min(interval))))
 }

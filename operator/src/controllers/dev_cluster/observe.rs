@@ -1,19 +1,22 @@
 //! Observes everything that decisions about a cluster depend on.
 
+use std::collections::BTreeSet;
+
 use ipnet::Ipv4Net;
 use kube::ResourceExt;
 use kube::core::ObjectMeta;
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{DeletionPolicy, DevCluster, DevClusterSpec, DevMachine, HypervisorHost, LocalReference};
 use seedbed_hypervisor::{HypervisorError, NetworkInfo, Reservation};
+use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::{
     AllocationState, ClusterDeletion, ClusterObservation, ControlPlaneMachine, NetworkState, SpecError,
 };
 use seedbed_planner::{Observed, ipam, machine_template};
 
-use super::addons::AddonJobs;
+use super::addons::ObservedAddons;
 use super::scope::{self, ClusterScope};
-use super::{addons, lost_allocations, orphaned_nodes, upgrades};
+use super::{addons, health_check, lost_allocations, orphaned_nodes, upgrades};
 use crate::cache::ObjectCaches;
 use crate::cluster_state::access::api_server_address;
 use crate::cluster_state::allocations::StoredAllocations;
@@ -30,7 +33,7 @@ use crate::resources::{machine, release, timing_profile};
 /// Observes a cluster that is not being deleted.
 pub async fn observe(
     scope: &ClusterScope,
-    addon_jobs: &AddonJobs,
+    addons: &ObservedAddons,
     ctx: &ControllerContext,
 ) -> Result<ClusterObservation, ReconcileError> {
     let name = metadata::name(&scope.cluster);
@@ -72,8 +75,10 @@ pub async fn observe(
         cidr_conflict: has_cidr_conflict(scope, ctx).await?,
         pki,
         secret_owners: !pki || ctx.cluster_state.has_current_secret_owners(&scope.cluster).await?,
-        stale_reservations: stored
-            .is_some_and(|stored| !stale_reservations(scope, stored, found_network).is_empty()),
+        stale_reservations: stored.is_some_and(|stored| {
+            current_allocations(stored, &scope.machines) != stored.allocations
+                || !stale_reservations(scope, stored, found_network).is_empty()
+        }),
         missing_reservations: stored
             .is_some_and(|stored| !missing_reservations(scope, stored, found_network).is_empty()),
         orphaned_nodes: orphaned_nodes::exist(scope),
@@ -82,20 +87,34 @@ pub async fn observe(
         kubeconfig: (pki || initialized) && ctx.cluster_state.has_kubeconfig(&scope.cluster, stored).await?,
         initialized,
         initialized_persisted: stored.is_some_and(|stored| stored.allocations.initialized),
+        desired_control_planes: scope.desired_control_planes(),
         control_planes: control_planes
             .into_iter()
-            .map(|m| ControlPlaneMachine {
-                up_to_date: template_hash.as_ref() == Some(&m.spec.template_hash),
-                deleting: m.metadata.deletion_timestamp.is_some(),
-                kubeadm_started: with_keys.contains(&metadata::uid(m)),
-                bootstrapped: machine::is_bootstrapped(m),
+            .map(|machine| ControlPlaneMachine {
+                up_to_date: template_hash.as_ref() == Some(&machine.spec.template_hash),
+                kubeadm_started: with_keys.contains(&metadata::uid(machine)),
+                ..control_plane_machine(machine)
             })
             .collect(),
+        health: health_check::check(scope, ctx.clock.now()),
         endpoint_known: api_server.is_some(),
-        addons_outdated: addons::next_action(scope, addon_jobs).is_some(),
+        addons_outdated: addons::next_action(scope, addons).is_some(),
+        upgrading: ctx.caches.active_upgrade(&scope.cluster).is_some(),
         version: upgrades::decide(scope, ctx),
         expired_upgrades: upgrades::expired(scope, ctx),
     })
+}
+
+/// Returns what the machine itself shows, as if it matched the spec.
+pub fn control_plane_machine(machine: &DevMachine) -> ControlPlaneMachine {
+    ControlPlaneMachine {
+        index: machine::control_plane_index(machine).unwrap_or_default(),
+        up_to_date: true,
+        deleting: machine.metadata.deletion_timestamp.is_some(),
+        kubeadm_started: machine::bootstrap(machine).is_some(),
+        bootstrapped: machine::is_bootstrapped(machine),
+        ready: machine::is_ready(machine),
+    }
 }
 
 async fn has_cidr_conflict(scope: &ClusterScope, ctx: &ControllerContext) -> Result<bool, ReconcileError> {
@@ -137,6 +156,12 @@ pub fn missing_reservations(
         })
         .filter(|reservation| !network.reservations.contains(reservation))
         .collect()
+}
+
+/// Returns the allocations without those of machines that no longer exist.
+pub fn current_allocations(stored: &StoredAllocations, machines: &[DevMachine]) -> Allocations {
+    let existing: BTreeSet<String> = machines.iter().map(metadata::uid).collect();
+    stored.allocations.retain(|uid| existing.contains(uid))
 }
 
 fn is_owned(scope: &ClusterScope, network: &NetworkInfo) -> bool {
@@ -198,6 +223,14 @@ async fn validate(
         );
         return problem(Reason::HostNotFound, message);
     };
+    if host.spec.simulated.is_some() && spec.control_plane.replicas > 1 {
+        let message = format!(
+            "spec.controlPlane.replicas: found {}, expected 1 on simulated host {}, which has no etcd",
+            spec.control_plane.replicas,
+            host.name_any()
+        );
+        return problem(Reason::InvalidSpec, message);
+    }
     if let Some((reason, message)) = validate_release(spec, &ctx.caches) {
         return problem(reason, message);
     }

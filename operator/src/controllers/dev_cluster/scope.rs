@@ -8,6 +8,7 @@ use seedbed_hypervisor::{Hypervisor, Owner};
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::names;
 
+use super::addons;
 use crate::child::{CachedState, ChildCluster};
 use crate::cluster_state::allocations::StoredAllocations;
 use crate::error::ReconcileError;
@@ -67,6 +68,11 @@ impl ClusterScope {
         machine::control_planes(&self.machines)
     }
 
+    /// Returns the desired number of control plane machines.
+    pub fn desired_control_planes(&self) -> usize {
+        usize::try_from(self.cluster.spec.control_plane.replicas).unwrap_or(1)
+    }
+
     /// Returns true if kubeadm succeeded on a control plane machine.
     pub fn is_bootstrapped(&self) -> bool {
         self.control_planes().into_iter().any(machine::is_bootstrapped)
@@ -94,6 +100,9 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
     }
     let (child, view) = match ctx.child_clients.client_for(&cluster, stored.as_ref()).await {
         Ok(Some(child)) => {
+            if addons::exist(&cluster) {
+                child.watch_releases();
+            }
             let view = child.cached_state();
             (Some(child), view)
         }

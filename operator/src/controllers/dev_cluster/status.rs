@@ -5,22 +5,23 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
-    CniType, ControlPlaneStatus, DevCluster, DevClusterStatus, DevMachine, MachineRole, NetworkStatus,
-    NodePool,
+    ControlPlaneStatus, DevCluster, DevClusterStatus, DevMachine, MachineRole, NetworkStatus, NodePool,
 };
 use seedbed_planner::cluster::{ClusterObservation, Decision};
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
 use seedbed_planner::decision::Wait;
+use seedbed_planner::health_check::Verdict;
+use seedbed_planner::machine::Outage;
 use seedbed_planner::upgrade::version_target::VersionDecision;
-use seedbed_planner::{Observed, names};
+use seedbed_planner::{Observed, ipam, names, pod_network};
 
-use super::addons::{self, AddonJobs};
+use super::addons::{self, ObservedAddons};
 use super::scope::ClusterScope;
 use crate::child::nodes;
 use crate::cluster_state::access::api_server_address;
 use crate::cluster_state::pki;
 use crate::kube_ext::metadata;
-use crate::render::ClusterPlan;
+use crate::render::shared_endpoint;
 use crate::resources::conditions::HasConditions;
 use crate::resources::worker_readiness::WorkerReadiness;
 use crate::resources::{machine, timing_profile, worker_version};
@@ -35,13 +36,13 @@ pub struct StatusInput<'a> {
     pub decision: &'a Decision,
     /// Its pools.
     pub pools: &'a [NodePool],
-    /// The Jobs of its add-ons.
-    pub addon_jobs: &'a AddonJobs,
+    /// The state of its add-ons.
+    pub addons: &'a ObservedAddons,
 }
 
 /// Returns the status of a cluster that is not being deleted.
 pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
-    let StatusInput { scope, observed, decision, pools, addon_jobs } = input;
+    let StatusInput { scope, observed, decision, pools, addons } = input;
     let cluster = &scope.cluster;
     let old = cluster.status.clone().unwrap_or_default();
     let workers: Vec<&DevMachine> =
@@ -58,11 +59,15 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
         control_plane(scope, initialized),
         worker_nodes(&workers, desired_workers, pools),
         dns(scope, initialized),
-        network_policy(scope),
+        network_policy(scope, addons),
         kernel_isolation(scope),
         version_drift(scope, observed),
     ];
-    updates.extend(addons::condition(scope, addon_jobs));
+    if let Verdict::Blocked(why) = &observed.health {
+        explain_unhealthy_machines(&mut updates, why);
+    }
+    updates.extend(addons::condition(scope, addons));
+    updates.extend(workloads(scope).filter(|_| initialized));
     let summary = summary(decision, &updates, initialized);
     let summary_conditions = summary_conditions(&summary, &updates);
     updates.extend(summary_conditions);
@@ -78,7 +83,10 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
         conditions: conditions::merge_conditions(&old.conditions, updates, generation, now),
         phase: Some(phase(&summary, initialized).to_owned()),
         version: scope.view.api_version.known().cloned().or(old.version),
-        endpoint: address.map(|a| ClusterPlan::endpoint(a).url()).or(last.endpoint),
+        control_plane_endpoint: address
+            .map(|a| shared_endpoint(cluster.spec.control_plane_endpoint.as_ref(), a).authority())
+            .or(last.control_plane_endpoint),
+        control_plane_replicas: Some(i32::try_from(scope.control_planes().len()).unwrap_or(i32::MAX)),
         control_planes: scope.control_planes().into_iter().map(|m| control_plane_status(scope, m)).collect(),
         initialized,
         initialized_at: old.initialized_at.or_else(|| initialized.then_some(Time(now))),
@@ -95,12 +103,23 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
                 name: scope.network(),
                 node_cidr: stored.allocations.node_cidr.to_string(),
                 dns_domain: names::dns_zone(&metadata::namespace(cluster), &name),
+                ingress_address: ipam::ingress_address(&stored.allocations.node_cidr)
+                    .map(|address| address.to_string()),
+                ingress_domain: Some(names::ingress_domain(&metadata::namespace(cluster), &name)),
             })
             .or(last.network),
         kubeconfig_secret: observed
             .kubeconfig
             .then(|| pki::kubeconfig_secret(&name))
             .or(last.kubeconfig_secret),
+    }
+}
+
+/// Adds why unhealthy machines are not replaced to the conditions that report them.
+fn explain_unhealthy_machines(updates: &mut [ConditionUpdate], why: &str) {
+    let of_nodes = [condition::CONTROL_PLANE_READY, condition::WORKERS_READY];
+    for update in updates.iter_mut().filter(|c| of_nodes.contains(&c.type_) && c.status == Status::False) {
+        update.message = format!("{}; {why}", update.message.trim_end_matches('.'));
     }
 }
 
@@ -176,6 +195,7 @@ fn summary(decision: &Decision, updates: &[ConditionUpdate], initialized: bool) 
                 {
                     ReadySummary::Stalled(f.reason, f.message.clone())
                 }
+                Some(f) if Outage::is_reason(f.reason) => ReadySummary::Degraded(f.reason, f.message.clone()),
                 Some(f) if f.status == Status::Unknown && initialized => {
                     ReadySummary::Unknown(f.reason, f.message.clone())
                 }
@@ -315,10 +335,15 @@ fn control_plane(scope: &ClusterScope, initialized: bool) -> ConditionUpdate {
             "the control plane is not initialized yet",
         );
     }
+    let machines = scope.control_planes();
+    let has_outage = |machine: &&&DevMachine| Outage::of(&machine.spec).is_some();
+    if let Some(machine) = machines.iter().filter(has_outage).find(|machine| !machine::is_ready(machine)) {
+        return from_machine(type_, machine);
+    }
     if let Observed::Unknown(why) = &scope.view.nodes {
         return ConditionUpdate::new(type_, Status::Unknown, Reason::ChildClusterUnreachable, why.clone());
     }
-    let machines = scope.control_planes();
+    let desired = scope.cluster.spec.control_plane.replicas;
     match machines.iter().find(|machine| !machine::is_ready(machine)) {
         _ if machines.is_empty() => ConditionUpdate::new(
             type_,
@@ -326,12 +351,24 @@ fn control_plane(scope: &ClusterScope, initialized: bool) -> ConditionUpdate {
             Reason::NotInitialized,
             "the machine of the control plane no longer exists",
         ),
+        // `Deleting` would mean that the cluster is being deleted.
+        Some(machine) if machine.metadata.deletion_timestamp.is_some() => {
+            let condition = from_machine(type_, machine);
+            ConditionUpdate { reason: Reason::ScalingControlPlane, ..condition }
+        }
         Some(machine) => from_machine(type_, machine),
+        None if i32::try_from(machines.len()) != Ok(desired) => {
+            let message = format!(
+                "spec.controlPlane.replicas is {desired}, and the number of control planes is {}",
+                machines.len()
+            );
+            ConditionUpdate::new(type_, false, Reason::ScalingControlPlane, message)
+        }
         None => ConditionUpdate::new(
             type_,
             true,
             Reason::ControlPlaneAvailable,
-            "the API server responds and its node is Ready",
+            "the API server responds, and all nodes of the control plane are Ready",
         ),
     }
 }
@@ -350,10 +387,11 @@ fn worker_nodes(workers: &[&DevMachine], desired: i32, pools: &[NodePool]) -> Co
         return ConditionUpdate::new(type_, false, Reason::WorkersNotReady, message);
     }
     let workers = WorkerReadiness::new(workers.iter().copied());
-    let (status, reason) = match workers.unknown(desired) {
+    let (status, reason) = match (workers.unknown(desired), workers.outage(desired)) {
         _ if workers.are_ready(desired) => (Status::True, Reason::AllWorkersReady),
-        Some(reason) => (Status::Unknown, reason),
-        None => (Status::False, Reason::WorkersNotReady),
+        (_, Some(outage)) => (Status::False, outage),
+        (Some(reason), None) => (Status::Unknown, reason),
+        (None, None) => (Status::False, Reason::WorkersNotReady),
     };
     ConditionUpdate::new(type_, status, reason, workers.message(desired))
 }
@@ -465,32 +503,68 @@ fn kernel_isolation(scope: &ClusterScope) -> ConditionUpdate {
     }
 }
 
-fn network_policy(scope: &ClusterScope) -> ConditionUpdate {
-    let type_ = condition::NETWORK_POLICY_ENFORCED;
-    match scope.cluster.spec.cni.type_ {
-        CniType::Bridge => match scope.view.network_policies.known() {
+/// The add-on that enforces policies for pod networks that ignore them.
+const POLICY_ADDON: &str = "kube-network-policies";
+
+fn network_policy(scope: &ClusterScope, addons: &ObservedAddons) -> ConditionUpdate {
+    let cni = &scope.cluster.spec.cni;
+    let condition = |status: Status, reason, message: String| {
+        ConditionUpdate::new(condition::NETWORK_POLICY_ENFORCED, status, reason, message)
+    };
+    let plugin = format!("cni.type {:?}", cni.type_);
+    match pod_network::enforces_policies(cni) {
+        None => condition(
+            Status::Unknown,
+            Reason::UserManagedCNI,
+            "the operator does not check whether your network plugin enforces NetworkPolicies".to_owned(),
+        ),
+        // No pod runs before the plugin does.
+        Some(true) => condition(Status::True, Reason::PluginEnforces, format!("{plugin} enforces policies")),
+        Some(false) if addons::is_installed(scope, addons, POLICY_ADDON) => {
+            let message = format!("the add-on {POLICY_ADDON} enforces policies");
+            condition(Status::True, Reason::AddonsInstalled, message)
+        }
+        Some(false) => match scope.view.network_policies.known() {
             Some(policies) if !policies.is_empty() => {
                 let names: Vec<_> = policies.iter().map(|p| format!("{}/{}", p.namespace, p.name)).collect();
                 let message = format!(
-                    "NetworkPolicy {} in the cluster has no effect: cni.type Bridge does not enforce policies",
+                    "NetworkPolicy {} in the cluster has no effect: {plugin} needs the add-on {POLICY_ADDON} to enforce policies",
                     names.join(", ")
                 );
-                ConditionUpdate::new(type_, false, Reason::NetworkPoliciesNotEnforced, message)
+                condition(Status::False, Reason::NetworkPoliciesNotEnforced, message)
             }
-            _ => ConditionUpdate::new(
-                type_,
-                false,
-                Reason::BridgeDoesNotEnforce,
-                "the Bridge plugin does not enforce NetworkPolicies: every pod can reach all others",
-            ),
+            _ => {
+                let message = format!(
+                    "without the add-on {POLICY_ADDON}, NetworkPolicies have no effect: every pod can reach all others"
+                );
+                condition(Status::False, Reason::BridgeDoesNotEnforce, message)
+            }
         },
-        CniType::None => ConditionUpdate::new(
-            type_,
-            Status::Unknown,
-            Reason::UserManagedCNI,
-            "the operator does not check whether your network plugin enforces NetworkPolicies",
-        ),
     }
+}
+
+/// The number of objects that the message of `WorkloadsSupported` names.
+const NAMED_WORKLOADS: usize = 3;
+
+/// Returns the condition, unless the cluster was never checked.
+fn workloads(scope: &ClusterScope) -> Option<ConditionUpdate> {
+    let type_ = condition::WORKLOADS_SUPPORTED;
+    let found = match &scope.view.unsupported_workloads {
+        Observed::Unknown(why) => {
+            let reason = Reason::ChildClusterUnreachable;
+            let unknown = ConditionUpdate::new(type_, Status::Unknown, reason, why.clone());
+            return scope.cluster.condition(type_).map(|_| unknown);
+        }
+        Observed::Known(found) => found,
+    };
+    if found.is_empty() {
+        return Some(ConditionUpdate::new(type_, true, Reason::AsExpected, ""));
+    }
+    let mut parts: Vec<String> = found.iter().take(NAMED_WORKLOADS).map(ToString::to_string).collect();
+    if found.len() > NAMED_WORKLOADS {
+        parts.push(format!("{} more, see `kubectl seedbed check`", found.len() - NAMED_WORKLOADS));
+    }
+    Some(ConditionUpdate::new(type_, false, Reason::WorkloadsNotSupported, parts.join("\n")))
 }
 
 #[cfg(test)]
@@ -498,6 +572,7 @@ mod tests {
     use std::sync::Arc;
 
     use k8s_openapi::api::apps::v1::Deployment;
+    use seedbed_crds::CniType;
     use seedbed_hypervisor::{Hypervisor, Unavailable};
     use seedbed_planner::cluster::{AllocationState, ControlPlaneMachine, NetworkState, SpecError, decide};
     use seedbed_planner::upgrade::Version;
@@ -551,11 +626,16 @@ mod tests {
             kubeconfig: true,
             initialized: true,
             initialized_persisted: true,
+            desired_control_planes: 1,
+            health: Verdict::Healthy,
+            upgrading: false,
             control_planes: vec![ControlPlaneMachine {
+                index: 0,
                 up_to_date: true,
                 deleting: false,
                 kubeadm_started: true,
                 bootstrapped: true,
+                ready: true,
             }],
             endpoint_known: true,
             version: Some(VersionDecision::UpToDate),
@@ -565,8 +645,7 @@ mod tests {
 
     fn reconciled(scope: ClusterScope, observed: &ClusterObservation) -> DevCluster {
         let decision = decide(observed);
-        let input =
-            StatusInput { scope: &scope, observed, decision: &decision, pools: &[], addon_jobs: &None };
+        let input = StatusInput { scope: &scope, observed, decision: &decision, pools: &[], addons: &None };
         let status = build(&input, Timestamp::UNIX_EPOCH);
         DevCluster { status: Some(status), ..scope.cluster }
     }
@@ -574,12 +653,18 @@ mod tests {
     #[test]
     fn ineffective_network_policies_are_named() {
         let mut scope = scope("True", "AsExpected");
-        assert_eq!(network_policy(&scope).reason, Reason::BridgeDoesNotEnforce);
+        assert_eq!(network_policy(&scope, &None).reason, Reason::BridgeDoesNotEnforce);
         let policy = ObjectName { namespace: "default".into(), name: "deny-all".into() };
         scope.view.network_policies = Observed::Known(vec![policy]);
-        let condition = network_policy(&scope);
+        let condition = network_policy(&scope, &None);
         assert_eq!(condition.reason, Reason::NetworkPoliciesNotEnforced);
         assert!(condition.message.contains("default/deny-all"), "{}", condition.message);
+        scope.cluster.spec.cni.type_ = CniType::Flannel;
+        assert!(network_policy(&scope, &None).message.contains("cni.type Flannel needs the add-on"));
+        scope.cluster.spec.cni.type_ = CniType::Cilium;
+        assert_eq!(network_policy(&scope, &None).status, Status::True);
+        scope.cluster.spec.cni.type_ = CniType::None;
+        assert_eq!(network_policy(&scope, &None).status, Status::Unknown);
     }
 
     #[test]

@@ -1,18 +1,19 @@
 //! Executes one effect on a machine. Every effect is idempotent.
 
-use seedbed_crds::{BootstrapPhase, BootstrapStatus, DevMachineStatus, MachineRole};
+use seedbed_crds::{BootstrapPhase, BootstrapStatus, DevMachineStatus, ExtraDisk, MachineRole, Quantity};
 use seedbed_hypervisor::digest::hex;
-use seedbed_hypervisor::{Boot, DiskSpec, DomainSpec, DomainType, NicSpec, Owner, VolumeFormat, VolumeSpec};
+use seedbed_hypervisor::{
+    Boot, DiskSpec, DomainSpec, DomainType, HypervisorError, NicSpec, Owner, VolumeFormat, VolumeSpec,
+};
 use seedbed_mutations::mutation;
 use seedbed_planner::machine::Effect;
 use seedbed_planner::names;
 use sha2::{Digest, Sha256};
 
-use super::join;
 use super::observe::StatusDetails;
 use super::scope::MachineScope;
+use super::{etcd, join};
 use crate::child::drain;
-use crate::cluster_state::access::api_server_address;
 use crate::cluster_state::{allocations, node_cidrs};
 use crate::error::{ReconcileError, StepKind};
 use crate::hosts::in_memory_source::InMemorySource;
@@ -28,11 +29,16 @@ const CIDATA_UPLOAD_TIMEOUT: std::time::Duration = std::time::Duration::from_min
 
 /// Changes of the status that an effect causes.
 #[derive(Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "each effect sets one of them")]
 pub struct Outcome {
     /// The new progress of kubeadm, if the effect changes it.
     pub bootstrap: Option<BootstrapStatus>,
+    /// Whether the guest was asked to shut down.
+    pub shutdown_started: bool,
     /// Whether a drain was started.
     pub drain_started: bool,
+    /// Whether the request to restart the machine was removed. The machine has to be read again afterwards.
+    pub restart_completed: bool,
     /// Whether the finalizer was removed. The machine has no status afterwards.
     pub finalizer_removed: bool,
     /// What blocks a drain, since when, and how to end it.
@@ -59,6 +65,11 @@ pub async fn execute(
             host.reserve_address(&network, owner, &reservation).await?;
         }
         Effect::CreateRootVolume => host.create_volume(&root_volume(scope, root)?).await?,
+        Effect::CreateExtraVolumes => {
+            for (disk, name) in scope.extra_disks() {
+                host.create_volume(&extra_volume(disk, name)).await?;
+            }
+        }
         Effect::CreateCidata => {
             let bytes = plan(scope)?.cidata().map_err(|e| ReconcileError::step(StepKind::Render, e))?;
             let digest = hex(&Sha256::digest(&bytes));
@@ -67,12 +78,24 @@ pub async fn execute(
                 .await?;
         }
         Effect::DefineDomain => host.define_domain(&domain_spec(scope, &ctx.seed_uid)?).await?,
-        Effect::StartDomain => host.start_domain(&domain, owner).await?,
+        Effect::StartDomain | Effect::ResumeDomain => host.start_domain(&domain, owner).await?,
+        Effect::SuspendDomain => host.suspend_domain(&domain, owner).await?,
+        Effect::ShutDown => {
+            shut_down(scope, &domain).await?;
+            outcome.shutdown_started = true;
+        }
+        Effect::CompleteRestart => {
+            ctx.writes.remove_annotation(&ctx.client, &scope.machine, names::RESTART_ANNOTATION).await?;
+            outcome.restart_completed = true;
+        }
+        Effect::Connect | Effect::Disconnect => {
+            host.set_link(&domain, owner, &nic(scope)?, effect == Effect::Connect).await?;
+        }
         Effect::PersistAttempt(attempt) => {
             if mutation!(JobBeforeWriteAhead) {
                 start_job(scope, ctx).await?;
             }
-            if scope.machine.spec.role == MachineRole::ControlPlane {
+            if !scope.joins() {
                 // Another API server used this address before.
                 ctx.child_clients.reset(&scope.cluster);
             }
@@ -107,7 +130,7 @@ pub async fn execute(
         Effect::RecordFailure => {
             // If the cluster's API does not respond, the token expires by itself. The next attempt creates it
             // again.
-            if scope.machine.spec.role == MachineRole::Worker
+            if scope.joins()
                 && let (Some(child), Ok(token)) = (&scope.child, join::token(scope, ctx).await)
                 && let Err(error) = child.delete_token(token.id()).await
             {
@@ -135,6 +158,7 @@ pub async fn execute(
                 });
             }
         }
+        Effect::RemoveEtcdMember => etcd::leave(scope, ctx).await?,
         Effect::DeleteNode => {
             if let (Some(child), Some(node)) = (&scope.child, &details.node) {
                 child.delete_node(&scope.name(), node.metadata.uid.as_deref().unwrap_or_default()).await?;
@@ -143,8 +167,9 @@ pub async fn execute(
         Effect::PowerOff => host.destroy_domain(&domain, owner).await?,
         Effect::UndefineDomain => host.undefine_domain(&domain, owner).await?,
         Effect::DeleteVolumes => {
-            for name in [&root, &cidata] {
-                host.delete_volume(name).await?;
+            let extra = scope.extra_disks().into_iter().map(|(_, volume)| volume);
+            for name in [root, cidata].into_iter().chain(extra) {
+                host.delete_volume(&name).await?;
             }
         }
         Effect::ReleaseAddress => {
@@ -163,6 +188,17 @@ pub async fn execute(
         }
     }
     Ok(outcome)
+}
+
+/// Asks the guest to shut down. A guest that the host cannot ask loses its power later.
+async fn shut_down(scope: &MachineScope, domain: &str) -> Result<(), HypervisorError> {
+    match scope.hypervisor.shutdown_domain(domain, &scope.owner).await {
+        Err(error @ (HypervisorError::OperationFailed { .. } | HypervisorError::Unsupported { .. })) => {
+            tracing::warn!(%error, "failed to shut the guest down");
+            Ok(())
+        }
+        result => result,
+    }
 }
 
 async fn allocate(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
@@ -214,11 +250,20 @@ fn plan(scope: &MachineScope) -> Result<MachinePlan<'_>, ReconcileError> {
 fn root_volume(scope: &MachineScope, name: String) -> Result<VolumeSpec, ReconcileError> {
     Ok(VolumeSpec {
         name,
-        // libvirt rounds sizes up to KiB, and a volume of another size than requested is a conflict.
-        capacity_bytes: scope.machine.spec.machine.disk.bytes().unwrap_or_default().next_multiple_of(1 << 20),
+        capacity_bytes: volume_size(&scope.machine.spec.machine.disk),
         format: root_format(scope),
         backing: Some(releases::disk_volume(release(scope)?)),
     })
+}
+
+/// Returns an empty volume for the disk. Containers support only raw files.
+fn extra_volume(disk: &ExtraDisk, name: String) -> VolumeSpec {
+    VolumeSpec { name, capacity_bytes: volume_size(&disk.size), format: VolumeFormat::Raw, backing: None }
+}
+
+/// Rounds the size up. libvirt rounds sizes up to KiB, and a volume of another size than requested is a conflict.
+fn volume_size(size: &Quantity) -> u64 {
+    size.bytes().unwrap_or_default().next_multiple_of(1 << 20)
 }
 
 /// Returns the format of the root volume. A container's root file system is on a loop device, which supports
@@ -236,6 +281,12 @@ fn domain_spec(scope: &MachineScope, seed_uid: &str) -> Result<DomainSpec, Recon
     let [root, cidata] = scope.volumes();
     let machine = &scope.machine.spec.machine;
     let emulated = scope.host.spec.is_emulated();
+    let extra = scope.extra_disks().into_iter().map(|(disk, volume)| DiskSpec {
+        volume,
+        format: VolumeFormat::Raw,
+        read_only: false,
+        serial: Some(disk.name.clone()),
+    });
     let boot = match releases::boot_volumes(release(scope)?) {
         Some((kernel, initrd, arguments)) => {
             Boot::Direct { kernel, initrd, arguments: arguments + extra_kernel_arguments(emulated) }
@@ -257,15 +308,21 @@ fn domain_spec(scope: &MachineScope, seed_uid: &str) -> Result<DomainSpec, Recon
             DomainType::Kvm
         },
         boot,
-        disks: vec![
-            DiskSpec { volume: root, format: root_format(scope), read_only: false },
-            DiskSpec { volume: cidata, format: VolumeFormat::Raw, read_only: true },
-        ],
-        nics: vec![NicSpec {
-            network: names::network(&scope.owner.namespace, &scope.owner.cluster),
-            mac: allocated(scope)?.mac.clone(),
-        }],
+        disks: [
+            DiskSpec { volume: root, format: root_format(scope), read_only: false, serial: None },
+            DiskSpec { volume: cidata, format: VolumeFormat::Raw, read_only: true, serial: None },
+        ]
+        .into_iter()
+        .chain(extra)
+        .collect(),
+        nics: vec![nic(scope)?],
     })
+}
+
+/// Returns the machine's network card.
+fn nic(scope: &MachineScope) -> Result<NicSpec, ReconcileError> {
+    let network = names::network(&scope.owner.namespace, &scope.owner.cluster);
+    Ok(NicSpec { network, mac: allocated(scope)?.mac.clone() })
 }
 
 /// Returns additional kernel arguments. An emulated processor does not speculate, so that the kernel's
@@ -274,8 +331,8 @@ fn extra_kernel_arguments(emulated: bool) -> &'static str {
     if emulated { " mitigations=off" } else { "" }
 }
 
-/// Starts the kubeadm job in the guest. A worker gets its join token before. The status already contains the
-/// attempt.
+/// Starts the kubeadm job in the guest. A machine that joins a cluster gets its join token before. The status already
+/// contains the attempt.
 async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
     let keys = ctx.cluster_state.reload_pki(&scope.cluster).await?.ok_or_else(|| join::no_keys(scope))?;
     let token = join::derive_join_token(scope, &keys)?;
@@ -283,15 +340,17 @@ async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), 
     let used: Vec<_> = plan.files().collect();
     let contents = file_contents::read(&ctx.client, &scope.owner.namespace, &used).await?;
     let contents = contents.map_err(|missing| ReconcileError::step(StepKind::Render, missing))?;
+    if scope.joins() {
+        join::ensure_join_token(scope, &token, ctx).await?;
+    }
     let files = match scope.machine.spec.role {
-        MachineRole::ControlPlane => plan.init(&keys, token, &contents),
-        MachineRole::Worker => {
-            let Some(address) = api_server_address(&scope.owner.cluster, scope.stored.as_ref()) else {
-                return Err(join::no_address());
-            };
-            join::ensure_join_token(scope, &token, ctx).await?;
-            plan.join(address, &keys.ca.cert_pem, token, &contents)
+        MachineRole::ControlPlane if scope.joins() => {
+            // An earlier attempt, or an earlier machine with this address, may have left a member without data.
+            etcd::remove(scope, ctx).await?;
+            plan.join_control_plane(&keys, token, &contents)
         }
+        MachineRole::ControlPlane => plan.init(&keys, token, &contents),
+        MachineRole::Worker => plan.join(&keys.ca.cert_pem, token, &contents),
     }
     .map_err(|e| ReconcileError::step(StepKind::Render, e))?;
     if mutation!(LogSecret) {

@@ -1,5 +1,6 @@
 //! `DevMachine`: one machine, from its creation to a Ready node, and its deletion.
 
+mod etcd;
 mod execute;
 mod join;
 mod missing_host;
@@ -9,6 +10,7 @@ mod status;
 mod watches;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kube::Api;
 use kube::runtime::controller::Action;
@@ -81,7 +83,7 @@ async fn reconcile(cached: &DevMachine, ctx: &ControllerContext) -> Result<Actio
         return Ok(Action::requeue(POLL_INTERVAL));
     }
     let (decision, details) = if is_deleting {
-        let (observed, details) = observe::observe_deletion(&scope, now).await;
+        let (observed, details) = observe::observe_deletion(&scope, ctx, now).await;
         (machine::decide_deletion(&observed), details)
     } else {
         let (observed, details) = observe::observe(&scope, ctx, now).await;
@@ -91,6 +93,9 @@ async fn reconcile(cached: &DevMachine, ctx: &ControllerContext) -> Result<Actio
     let (decision, outcome, error) = execute_decision(decision, &scope.machine, ctx, execute).await;
     if outcome.finalizer_removed {
         return Ok(Action::await_change());
+    }
+    if outcome.restart_completed {
+        return Ok(Action::requeue(Duration::ZERO));
     }
     let status = status::build(&scope, &details, &decision, outcome, now);
     let postponed = ctx.statuses.write_throttled(&api, &scope.machine, status).await?;

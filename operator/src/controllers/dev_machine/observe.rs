@@ -8,12 +8,12 @@ use seedbed_mutations::mutation;
 use seedbed_planner::capacity::{self, ResourceRequest};
 use seedbed_planner::machine::{
     BootstrapAttempt, ControlPlane, Domain, Drain, Job, JoinAfter, MachineDeletion, MachineObservation,
-    Network, Node as NodeView, Power,
+    Network, Node as NodeView, Outage, Power, Restart, Shutdown,
 };
 use seedbed_planner::{Observed, names};
 
-use super::join;
 use super::scope::MachineScope;
+use super::{etcd, join};
 use crate::child::nodes;
 use crate::hosts::capacity::{host_capacity, resource_request};
 use crate::hosts::guest_jobs::{JobProgress, job_progress};
@@ -25,6 +25,9 @@ use crate::resources::{cluster, machine, worker_version};
 
 /// Delay after a failed attempt, multiplied by the number of attempts.
 const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
+
+/// How long a guest may take to shut down before its power is cut.
+const SHUTDOWN_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 /// Message of a machine that has to join again.
 const NODE_MISSING: &str = "the machine joined the cluster, but its node does not exist: the node was deleted, or the control plane was recreated";
@@ -58,6 +61,7 @@ async fn domain(scope: &MachineScope, details: &mut StatusDetails) -> Observed<O
                 PowerState::Off => Power::Off,
                 PowerState::Crashed => Power::Crashed,
             },
+            connected: d.connected,
             foreign_owner: foreign_owner(d, &scope.owner),
         });
         details.domain = found;
@@ -143,12 +147,17 @@ pub async fn observe(
     let mut observed = MachineObservation {
         role: scope.machine.spec.role,
         paused: scope.cluster.spec.paused,
+        desired_power: scope.machine.spec.power_state,
+        desired_connection: scope.machine.spec.network,
+        restart: requested_restart(&scope.machine),
+        shutdown: shutdown(&status, now),
         capacity: Observed::Unknown(not_observed()),
         release: Observed::Unknown(not_observed()),
         network: if scope.stored.is_some() { Network::Down } else { Network::NoCidr },
         address: scope.allocation().map(|a| a.ip),
         reserved: Observed::Unknown(not_observed()),
         root_volume: Observed::Unknown(not_observed()),
+        extra_volumes: Observed::Unknown(not_observed()),
         cidata_volume: Observed::Unknown(not_observed()),
         domain: domain(scope, &mut details).await,
         agent: Observed::Unknown(not_observed()),
@@ -156,10 +165,11 @@ pub async fn observe(
         job: Observed::Unknown(not_observed()),
         retry_due: retry_due(&status, now),
         keys: scope.child.is_some(),
+        joins: scope.joins(),
         accepts_joins: Observed::Unknown(not_observed()),
         join_after: JoinAfter::of(
             scope.plan.timing == TimingProfile::Relaxed,
-            scope.plan.cni != CniType::None,
+            scope.plan.cni == CniType::Bridge,
         ),
         control_plane: Observed::Unknown(not_observed()),
         replacement_version: None,
@@ -170,7 +180,9 @@ pub async fn observe(
     };
     match &observed.domain {
         Observed::Known(None) => observe_provisioning(scope, ctx, &mut observed).await,
-        Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None })) => {
+        Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None, .. }))
+            if Outage::of(&scope.machine.spec).is_none() =>
+        {
             observe_running(scope, ctx, now, &mut observed, &mut details).await;
         }
         _ => {}
@@ -204,6 +216,8 @@ async fn observe_provisioning(
     }
     let [root, cidata] = scope.volumes();
     observed.root_volume = Observed::from(scope.hypervisor.volume(&root).await).map(|v| v.is_some());
+    let extra: Vec<_> = scope.extra_disks().into_iter().map(|(_, volume)| volume).collect();
+    observed.extra_volumes = count_volumes(scope, &extra).await.map(|found| found == extra.len());
     observed.cidata_volume =
         Observed::from(scope.hypervisor.volume(&cidata).await).map(|v| v.is_some_and(|v| v.complete));
     observed.release = match &scope.release {
@@ -245,7 +259,7 @@ async fn observe_running(
                     Err(error) => Observed::Unknown(error.to_string()),
                 },
             };
-            if scope.machine.spec.role == MachineRole::Worker {
+            if observed.joins {
                 if observed.agent == Observed::Known(true) {
                     let has_failed_attempt = observed.attempt.is_some();
                     observed.replacement_version =
@@ -326,6 +340,20 @@ async fn job(scope: &MachineScope, attempt: i32, details: &mut StatusDetails) ->
     })
 }
 
+/// Returns the restart that a user requested with an annotation.
+pub fn requested_restart(machine: &DevMachine) -> Option<Restart> {
+    let value = machine.metadata.annotations.as_ref()?.get(names::RESTART_ANNOTATION)?;
+    Some(if value == names::POWER_CUT { Restart::PowerCut } else { Restart::Clean })
+}
+
+fn shutdown(status: &seedbed_crds::DevMachineStatus, now: Timestamp) -> Shutdown {
+    match &status.shutdown_started_at {
+        None => Shutdown::NotStarted,
+        Some(started) if now.duration_since(started.0) >= SHUTDOWN_TIMEOUT => Shutdown::Overdue,
+        Some(_) => Shutdown::InProgress,
+    }
+}
+
 fn retry_due(status: &seedbed_crds::DevMachineStatus, now: Timestamp) -> bool {
     status.bootstrap.as_ref().and_then(|b| Some((b.finished_at.as_ref()?, b.attempt))).is_none_or(
         |(at, attempt)| {
@@ -364,8 +392,24 @@ async fn check_capacity(scope: &MachineScope, ctx: &ControllerContext) -> Observ
     ))
 }
 
+/// Returns how many of the volumes exist.
+async fn count_volumes(scope: &MachineScope, names: &[String]) -> Observed<usize> {
+    let mut count = 0;
+    for name in names {
+        match scope.hypervisor.volume(name).await {
+            Ok(found) => count += usize::from(found.is_some()),
+            Err(error) => return Observed::Unknown(error.to_string()),
+        }
+    }
+    Observed::Known(count)
+}
+
 /// Observes a machine that is being deleted.
-pub async fn observe_deletion(scope: &MachineScope, now: Timestamp) -> (MachineDeletion, StatusDetails) {
+pub async fn observe_deletion(
+    scope: &MachineScope,
+    ctx: &ControllerContext,
+    now: Timestamp,
+) -> (MachineDeletion, StatusDetails) {
     let mut details = StatusDetails::default();
     let cluster_deleting = scope.cluster.metadata.deletion_timestamp.is_some();
     let retain =
@@ -375,14 +419,8 @@ pub async fn observe_deletion(scope: &MachineScope, now: Timestamp) -> (MachineD
     let has_started_bootstrap = scope.machine.status.as_ref().is_some_and(|s| s.bootstrap.is_some());
     let may_be_node = initialized || scope.machine.spec.role == MachineRole::Worker && has_started_bootstrap;
     let domain = domain(scope, &mut details).await;
-    let mut volumes = Observed::Known(0);
-    for name in scope.volumes() {
-        volumes = match (volumes, scope.hypervisor.volume(&name).await) {
-            (Observed::Known(n), Ok(found)) => Observed::Known(n + usize::from(found.is_some())),
-            (_, Err(error)) => Observed::Unknown(error.to_string()),
-            (unknown, _) => unknown,
-        };
-    }
+    let extra = scope.extra_disks().into_iter().map(|(_, volume)| volume);
+    let volumes = count_volumes(scope, &scope.volumes().into_iter().chain(extra).collect::<Vec<_>>()).await;
     let (node, drain) = if cluster_deleting || !may_be_node {
         (Observed::Known(None), Observed::Known(Drain { remaining: 0, blocked: None }))
     } else {
@@ -402,10 +440,12 @@ pub async fn observe_deletion(scope: &MachineScope, now: Timestamp) -> (MachineD
         paused: scope.cluster.spec.paused,
         cluster_deleting,
         retain,
+        has_outage: Outage::of(&scope.machine.spec).is_some(),
         node,
         node_blocked,
         may_be_node,
         drain,
+        etcd: etcd::observe(scope, cluster_deleting, ctx).await,
         drain_overdue: scope.drain_period().is_some_and(|(_, end)| now >= end),
         domain,
         volumes,

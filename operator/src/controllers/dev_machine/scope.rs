@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
-use seedbed_crds::{DevCluster, DevMachine, HypervisorHost, KubernetesRelease, MachineRole, NodePool};
+use seedbed_crds::{
+    DevCluster, DevMachine, ExtraDisk, HypervisorHost, KubernetesRelease, MachineRole, NodePool,
+};
 use seedbed_guest_agent::Guest;
 use seedbed_hypervisor::{Hypervisor, Owner};
 use seedbed_mutations::mutation;
@@ -81,6 +83,19 @@ impl MachineScope {
         ]
     }
 
+    /// Returns its extra disks with the names of their volumes.
+    pub fn extra_disks(&self) -> Vec<(&ExtraDisk, String)> {
+        let disks = &self.machine.spec.machine.extra_disks;
+        let volumes = names::extra_volumes(
+            &metadata::namespace(&self.machine),
+            &self.name(),
+            &metadata::uid(&self.machine),
+            self.host.spec.has_containers(),
+            disks.len(),
+        );
+        disks.iter().zip(volumes).collect()
+    }
+
     /// Returns when the drain of its node started, and when it ends at the latest. Without a start time, the time of the
     /// deletion counts, which is never later.
     pub fn drain_period(&self) -> Option<(Timestamp, Timestamp)> {
@@ -90,6 +105,11 @@ impl MachineScope {
         let timeout = self.pool.as_ref().map_or(300, |pool| pool.spec.drain_timeout_seconds);
         let end = started.checked_add(SignedDuration::from_secs(timeout)).unwrap_or(Timestamp::MAX);
         Some((started, end))
+    }
+
+    /// Returns true if the machine joins an existing cluster: it is a worker, or a control plane was initialized before it.
+    pub fn joins(&self) -> bool {
+        self.machine.spec.role == MachineRole::Worker || is_initialized(&self.cluster, self.allocations())
     }
 
     /// Returns the token of its kubeadm job in the guest, for that attempt.

@@ -5,17 +5,17 @@ use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
-    BootstrapPhase, BootstrapStatus, DevMachineStatus, MachineAddress, MachineAddressType, NodeInfo,
-    PowerState,
+    BootstrapPhase, BootstrapStatus, DesiredPowerState, DevMachineStatus, MachineAddress, MachineAddressType,
+    NodeInfo, PowerState,
 };
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
 use seedbed_planner::decision::Wait;
 use seedbed_planner::effect::Effect as _;
-use seedbed_planner::machine::{Decision, Effect};
+use seedbed_planner::machine::{Decision, Effect, Outage};
 use seedbed_planner::names;
 
 use super::execute::Outcome;
-use super::observe::StatusDetails;
+use super::observe::{self, StatusDetails};
 use super::scope::MachineScope;
 use crate::child::nodes;
 
@@ -37,6 +37,11 @@ pub fn build(
     updates.push(bootstrapped(bootstrap.as_ref(), decision));
     updates.push(node_ready(details, decision));
     let generation = scope.machine.metadata.generation;
+    let shutdown_started_at = old
+        .shutdown_started_at
+        .clone()
+        .or_else(|| outcome.shutdown_started.then_some(Time(now)))
+        .filter(|_| is_stopping(scope, details));
     let drain_started_at =
         old.drain_started_at.clone().or_else(|| outcome.drain_started.then_some(Time(now)));
     DevMachineStatus {
@@ -54,8 +59,16 @@ pub fn build(
             .or(old.provider_id.filter(|_| !is_deleting)),
         bootstrap,
         node: details.node.as_ref().map(node_info).or(old.node.filter(|_| !is_joining)),
+        shutdown_started_at,
         drain_started_at,
     }
+}
+
+/// Returns true if the guest is running and a user wants it to stop.
+fn is_stopping(scope: &MachineScope, details: &StatusDetails) -> bool {
+    let is_on = ![PowerState::Off, PowerState::Crashed].contains(&power(details));
+    let stops = scope.machine.spec.power_state == DesiredPowerState::Halted;
+    is_on && (stops || observe::requested_restart(&scope.machine).is_some())
 }
 
 fn summary(
@@ -93,13 +106,12 @@ fn waiting(wait: &Wait, bootstrap: Option<&BootstrapStatus>) -> ReadySummary {
         }
         _ => wait.message.clone(),
     };
+    let is_bootstrapped = bootstrap.is_some_and(|b| b.phase == BootstrapPhase::Succeeded);
     if wait.stalled {
         ReadySummary::Stalled(wait.reason, message)
     } else if wait.unknown {
         ReadySummary::Unknown(wait.reason, message)
-    } else if wait.reason == Reason::NodeNotReady
-        && bootstrap.is_some_and(|b| b.phase == BootstrapPhase::Succeeded)
-    {
+    } else if Outage::is_reason(wait.reason) || is_bootstrapped && wait.reason == Reason::NodeNotReady {
         ReadySummary::Degraded(wait.reason, message)
     } else {
         ReadySummary::Progressing(wait.reason, message)
@@ -117,6 +129,13 @@ fn stage(effect: Effect) -> (Reason, &'static str) {
         | Effect::RecordFailure => (Reason::Bootstrapping, "kubeadm is running"),
         Effect::ApplyNodeSettings => (Reason::NodeNotReady, "applying labels and pod CIDR to the node"),
         Effect::StartDomain => (Reason::Provisioning, "starting the machine"),
+        Effect::ResumeDomain => (Reason::NotRunning, "resuming the machine"),
+        Effect::Connect => (Reason::NodeNotReady, "connecting the machine to its network"),
+        Effect::Disconnect => (Reason::Isolated, "disconnecting the machine from its network"),
+        Effect::SuspendDomain => (Reason::Suspended, "suspending the machine"),
+        Effect::ShutDown | Effect::PowerOff | Effect::CompleteRestart => {
+            (Reason::ShuttingDown, "the guest is shutting down")
+        }
         _ => (Reason::Provisioning, "creating the machine"),
     }
 }
@@ -130,6 +149,9 @@ fn phase(summary: &ReadySummary, decision: &Decision) -> &'static str {
             Reason::DrainBlocked => "Deleting",
             Reason::Provisioning => "Provisioning",
             Reason::WaitingForGuest => "Booting",
+            Reason::ShuttingDown => "Stopping",
+            Reason::Isolated => "Isolated",
+            Reason::Suspended => "Suspended",
             Reason::WaitingForControlPlane => "Waiting",
             Reason::Bootstrapping | Reason::BootstrapFailed => "Bootstrapping",
             Reason::NodeNotRegistered | Reason::NodeNotReady => "Joining",
@@ -153,6 +175,10 @@ fn infrastructure(
         {
             let status = if wait.unknown { Status::Unknown } else { Status::False };
             ConditionUpdate::new(type_, status, wait.reason, wait.message.clone())
+        }
+        // An isolated machine is running.
+        (Some(_), Decision::Wait(wait)) if Outage::is_reason(wait.reason) => {
+            ConditionUpdate::new(type_, false, wait.reason, wait.message.clone())
         }
         (Some(domain), _) if domain.power == DomainPower::Running => {
             ConditionUpdate::new(type_, true, Reason::Running, "the machine is running")
@@ -232,6 +258,9 @@ fn node_ready(details: &StatusDetails, decision: &Decision) -> ConditionUpdate {
     match (&details.node, decision) {
         (Some(node), _) if nodes::is_ready(node) => {
             ConditionUpdate::new(type_, true, Reason::NodeReady, "the node is Ready")
+        }
+        (Some(_), Decision::Wait(wait)) if Outage::is_reason(wait.reason) => {
+            ConditionUpdate::new(type_, false, wait.reason, wait.message.clone())
         }
         (Some(node), _) => {
             ConditionUpdate::new(type_, false, Reason::NodeNotReady, nodes::not_ready_message(node))
@@ -349,6 +378,7 @@ mod tests {
             ("ready", reconciled(machine(), &Decision::Done), Kstatus::Current),
             ("no longer ready", waiting(Reason::NodeNotReady, false, false), Kstatus::InProgress),
             ("paused", waiting(Reason::Paused, false, false), Kstatus::InProgress),
+            ("halted", waiting(Reason::Halted, false, false), Kstatus::InProgress),
             ("host unreachable", waiting(Reason::HostUnreachable, false, true), Kstatus::InProgress),
             ("gave up", waiting(Reason::BootstrapAttemptsExhausted, true, false), Kstatus::Failed),
             ("deleting", reconciled(deleting, &Decision::Run(Effect::PowerOff)), Kstatus::Terminating),

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Api;
 use seedbed_crds::{DevCluster, DevMachine, HypervisorHost, HypervisorHostSpec, OrphanedResource};
-use seedbed_hypervisor::{Hypervisor, Inventory, Owner, PowerState};
+use seedbed_hypervisor::{DomainInfo, Hypervisor, Inventory, Owner, PowerState};
 use seedbed_planner::effect::HostEffect;
 use seedbed_planner::names;
 
@@ -130,16 +130,16 @@ fn volumes_without_domain(inventory: &Inventory) -> impl Iterator<Item = (&str, 
         .iter()
         .map(|domain| (domain.name.as_str(), domain.owner.as_ref().and_then(|o| o.machine_uid.as_deref())))
         .collect();
-    // The name of a container machine's root volume is derived from that of its other volume.
-    let container_roots: BTreeMap<String, (&str, &str)> = inventory
+    // The short names of a container machine's volumes are derived from the UID in the name of another one.
+    let containers: BTreeMap<String, (&str, &str)> = inventory
         .volumes
         .iter()
         .filter_map(|volume| names::machine_of_volume(&volume.name))
-        .map(|(domain, uid)| (names::container_root_volume(uid), (domain, uid)))
+        .map(|(domain, uid)| (names::container_id(uid), (domain, uid)))
         .collect();
     inventory.volumes.iter().filter_map(move |volume| {
-        let (domain, uid) =
-            names::machine_of_volume(&volume.name).or_else(|| container_roots.get(&volume.name).copied())?;
+        let of_container = || containers.get(names::container_of_volume(&volume.name)?).copied();
+        let (domain, uid) = names::machine_of_volume(&volume.name).or_else(of_container)?;
         let is_used = domains.get(domain).is_some_and(|machine| machine.is_none_or(|machine| machine == uid));
         (!is_used).then_some((volume.name.as_str(), uid))
     })
@@ -161,7 +161,7 @@ pub async fn delete_expired(
             let Some((domain, owner)) = domain.and_then(|d| Some((d, d.owner.as_ref()?))) else {
                 continue;
             };
-            let work = delete_domain(&host.spec, &domain.name, domain.power, owner, hypervisor);
+            let work = delete_domain(&host.spec, domain, owner, inventory, hypervisor);
             effect::execute(&orphan.name, HostEffect::RemoveOrphanedDomain, work).await?;
         } else if orphan.kind == NETWORK {
             let network = inventory.networks.iter().find(|n| n.name == orphan.name);
@@ -177,13 +177,13 @@ pub async fn delete_expired(
 
 async fn delete_domain(
     host: &HypervisorHostSpec,
-    name: &str,
-    power: PowerState,
+    domain: &DomainInfo,
     owner: &Owner,
+    inventory: &Inventory,
     hypervisor: &dyn Hypervisor,
 ) -> Result<(), ReconcileError> {
-    if power != PowerState::Off {
-        hypervisor.destroy_domain(name, owner).await?;
+    if domain.power != PowerState::Off {
+        hypervisor.destroy_domain(&domain.name, owner).await?;
     }
     // The definition is deleted last, because only its metadata names the owner of the volumes if this is
     // interrupted.
@@ -192,16 +192,21 @@ async fn delete_domain(
             .delete_volume(&names::root_volume(&owner.namespace, machine, uid, host.has_containers()))
             .await?;
         hypervisor.delete_volume(&names::cidata_volume(&owner.namespace, machine, uid)).await?;
+        for volume in inventory.volumes.iter().filter(|volume| names::is_volume_of(&volume.name, uid)) {
+            hypervisor.delete_volume(&volume.name).await?;
+        }
     }
-    hypervisor.undefine_domain(name, owner).await?;
+    hypervisor.undefine_domain(&domain.name, owner).await?;
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use seedbed_hypervisor::{DomainInfo, NetworkInfo, VolumeInfo};
+    use seedbed_hypervisor::{NetworkInfo, VolumeInfo};
 
     use super::*;
+    use crate::testing::empty_host;
+    use crate::testing::objects::new_host;
 
     const MACHINE_UID: &str = "0f9c0a5e-0000-4000-8000-000000000001";
 
@@ -223,6 +228,7 @@ mod tests {
             owner: Some(owner(seed_uid)),
             spec_hash: None,
             power: PowerState::Running,
+            connected: true,
             agent_connected: None,
             memory_bytes: 1,
             cpus: 1,
@@ -279,5 +285,33 @@ mod tests {
         assert_eq!(orphans(&inventory), [("Volume".to_owned(), without_domain.name)]);
         inventory.volumes.push(volume("default.demo-cp-0", MACHINE_UID));
         assert!(orphans(&inventory).is_empty());
+    }
+
+    #[test]
+    fn all_disks_of_a_container_machine_without_domain_are_orphans() {
+        let named = |name: String| VolumeInfo { name, ..volume("default.demo-cp-0", MACHINE_UID) };
+        let mut volumes = names::extra_volumes("default", "demo-cp-0", MACHINE_UID, true, 2);
+        volumes.push(names::root_volume("default", "demo-cp-0", MACHINE_UID, true));
+        volumes.push(names::cidata_volume("default", "demo-cp-0", MACHINE_UID));
+        let inventory =
+            Inventory { volumes: volumes.into_iter().map(named).collect(), ..Inventory::default() };
+        assert_eq!(orphans(&inventory).len(), 4);
+    }
+
+    #[tokio::test]
+    async fn orphaned_domain_is_deleted_with_its_extra_disks() {
+        let host = empty_host();
+        let owner = owner(Some("ours"));
+        let volumes = names::extra_volumes("default", "demo-cp-0", MACHINE_UID, false, 2);
+        for name in volumes.iter().chain([&"other.vdc.raw".to_owned()]) {
+            host.make_foreign_volume(name);
+        }
+        let inventory = host.inventory().await.unwrap();
+        let spec = new_host().spec;
+        delete_domain(&spec, &domain("default.demo-cp-0", Some("ours")), &owner, &inventory, &host)
+            .await
+            .unwrap();
+        let left: Vec<_> = host.inventory().await.unwrap().volumes.into_iter().map(|v| v.name).collect();
+        assert_eq!(left, ["other.vdc.raw"]);
     }
 }

@@ -3,7 +3,10 @@
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{DevCluster, DevMachine, DevMachineSpec, LocalReference, MachineRole, NodePool};
+use seedbed_crds::{
+    DesiredPowerState, DevCluster, DevMachine, DevMachineSpec, LocalReference, MachineRole,
+    NetworkConnection, NodePool,
+};
 use seedbed_planner::conditions::ReadySummary;
 use seedbed_planner::names;
 use seedbed_planner::node_pool::{self, DeletionProgress, Effect, PoolMachine, PoolPlan, Rollout};
@@ -191,6 +194,8 @@ fn new_machine(
         release_ref,
         machine: pool.spec.machine.clone(),
         template_hash: template_hash.to_owned(),
+        power_state: DesiredPowerState::default(),
+        network: NetworkConnection::default(),
     };
     let mut machine = DevMachine::new(&names::worker(&metadata::name(pool), index), spec);
     machine.metadata = ObjectMeta {

@@ -70,6 +70,9 @@ fn summarize(desired: i32, workers: &WorkerReadiness, current: i32, plan: &PoolP
             format!("{total} machines exist, spec.replicas is {desired}"),
         );
     }
+    if let Some(reason) = workers.outage(desired) {
+        return ReadySummary::Degraded(reason, workers.message(desired));
+    }
     match workers.unknown(desired) {
         _ if ready >= desired => ReadySummary::Ready,
         Some(reason) => ReadySummary::Unknown(reason, workers.message(desired)),

@@ -143,12 +143,19 @@ impl SimulatedMachines {
         }
     }
 
-    /// Returns the versions of the node's API server if the machine can reach it.
+    /// Returns the versions of the API server that the job asks, if it answers: on a control plane that of the machine itself, and
+    /// elsewhere the one at the cluster's address.
     fn running_manifests(&self, run: &JobRun) -> Option<Manifests> {
-        let (_, server) = self.in_job(run, |disk| disk.node.clone())??;
         if self.is_unreachable(&run.boot.domain) {
             return None;
         }
+        let own = self.in_job(run, |disk| {
+            disk.cluster.as_ref().map(|own| own.is_serving.then(|| own.running_manifests.clone()))
+        });
+        if let Some(own) = own? {
+            return own;
+        }
+        let (_, server) = self.in_job(run, |disk| disk.node.clone())??;
         let state = self.lock();
         let cluster = state.cluster_at(server)?;
         cluster.is_serving.then(|| cluster.running_manifests.clone())

@@ -27,7 +27,7 @@ pub const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 64, 0, 10);
 /// Longer than any job, in seconds.
 pub const LONG: u64 = 60;
 
-const INIT: &str = "kind: InitConfiguration\nlocalAPIEndpoint:\n  advertiseAddress: 10.64.0.10\nbootstrapTokens:\n- token: abcdef.0123456789abcdef\nnodeRegistration:\n  name: cp\n---\nkind: ClusterConfiguration\nkubernetesVersion: v1.35.4\n";
+const INIT: &str = "kind: InitConfiguration\nlocalAPIEndpoint:\n  advertiseAddress: 10.64.0.10\nbootstrapTokens:\n- token: abcdef.0123456789abcdef\nnodeRegistration:\n  name: cp\n---\nkind: ClusterConfiguration\ncontrolPlaneEndpoint: 10.64.0.10:6443\nkubernetesVersion: v1.35.4\n";
 const DISCOVERY: &str = "clusters:\n- cluster:\n    server: https://10.64.0.10:6443\n    certificate-authority-data: Q0E=\nusers:\n- user:\n    token: abcdef.0123456789abcdef\n";
 
 type Work = Box<dyn FnOnce() + Send>;

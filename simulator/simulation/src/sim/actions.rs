@@ -30,6 +30,7 @@ impl SimulationRun {
     }
 
     /// Ignores errors, because the API server may reject an action. Users see the rejection.
+    #[allow(clippy::too_many_lines, reason = "one arm for each action")]
     fn perform_user_action(&mut self, action: &Action) {
         let env = &self.env;
         match action {
@@ -42,7 +43,11 @@ impl SimulationRun {
             }
             Action::CreatePool(pool, replicas) => {
                 let (name, cluster) = POOLS[*pool];
-                let _ = env.create(objects::pool(name, cluster, *replicas));
+                let mut object = objects::pool(name, cluster, *replicas);
+                if *pool == 0 {
+                    object["spec"]["machine"]["extraDisks"] = json!([{"name": "data", "size": "1Gi"}]);
+                }
+                let _ = env.create(object);
             }
             Action::ScalePool(pool, replicas) => {
                 let _ = env.patch_spec("NodePool", POOLS[*pool].0, &json!({"replicas": replicas}));
@@ -57,6 +62,10 @@ impl SimulationRun {
             }
             Action::ResizeControlPlane(cluster, gib) if !self.is_initialized(CLUSTERS[*cluster]) => {
                 let spec = json!({"controlPlane": {"machine": {"memory": format!("{gib}Gi")}}});
+                let _ = env.patch_spec("DevCluster", CLUSTERS[*cluster], &spec);
+            }
+            Action::ScaleControlPlane(cluster, replicas) => {
+                let spec = json!({"controlPlane": {"replicas": replicas}});
                 let _ = env.patch_spec("DevCluster", CLUSTERS[*cluster], &spec);
             }
             Action::SetPaused(cluster, paused) => {
@@ -116,6 +125,17 @@ impl SimulationRun {
                     let _ = self.env.delete("DevMachine", &name);
                 }
             }
+            Action::SetPowerState(which, state) => {
+                self.patch_machine(*which, &json!({"spec": {"powerState": state}}));
+            }
+            Action::SetNetwork(which, state) => {
+                self.patch_machine(*which, &json!({"spec": {"network": state}}));
+            }
+            Action::RestartMachine(which, power_cut) => {
+                let annotations =
+                    json!({"seedbed.dev/restart": if *power_cut { "PowerCut" } else { "Clean" }});
+                self.patch_machine(*which, &json!({"metadata": {"annotations": annotations}}));
+            }
             // Without the controllers, the namespace would exist forever.
             Action::DeleteNamespace if env.settings().collects_garbage => env.delete_namespace(),
             Action::DeleteSecret(cluster, suffix) => self.delete_with_backup("Secret", *cluster, suffix),
@@ -136,6 +156,13 @@ impl SimulationRun {
         let owner = self.env.get("DevCluster", CLUSTERS[cluster]);
         if let (Ok(object), Some(owner)) = (self.env.delete(kind, &name), owner) {
             self.backups.insert((uid(&owner).to_owned(), name), object);
+        }
+    }
+
+    fn patch_machine(&self, which: u64, patch: &Value) {
+        if let Some(name) = self.nth_machine(which) {
+            self.env.note(&format!("    machine {name}"));
+            let _ = self.env.patch("DevMachine", &name, patch);
         }
     }
 

@@ -57,7 +57,7 @@ impl SimulationRun {
         self.invariants.violation().map_or(Ok(()), Err)
     }
 
-    /// Stops all faults and makes the user resume all clusters.
+    /// Stops all faults and makes the user resume all clusters and machines.
     fn stop_faults(&mut self) {
         self.env.note("=== all faults are stopped");
         self.faults_ended = Some(self.env.now());
@@ -65,6 +65,12 @@ impl SimulationRun {
         self.run_due_recoveries(true);
         for host in self.env.hosts().values() {
             host.machines.clear_job_failures();
+        }
+        for machine in self.env.list("DevMachine") {
+            let name = path(&machine, &["metadata", "name"]).unwrap_or_default();
+            let spec = json!({"powerState": "Running", "network": "Connected"});
+            // The machine may have been deleted.
+            let _ = self.env.patch_spec("DevMachine", name, &spec);
         }
         for cluster in CLUSTERS {
             let mut spec = json!({"paused": false, "deletionPolicy": "Delete"});

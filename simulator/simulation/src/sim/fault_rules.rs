@@ -136,7 +136,7 @@ impl CallMatcher {
     }
 }
 
-const HOST_METHODS: [&str; 19] = [
+const HOST_METHODS: [&str; 22] = [
     "ensure_network",
     "reserve_address",
     "release_address",
@@ -156,6 +156,9 @@ const HOST_METHODS: [&str; 19] = [
     "inventory",
     "domain",
     "network",
+    "shutdown_domain",
+    "suspend_domain",
+    "set_link",
 ];
 
 /// Methods that only upgrades call.

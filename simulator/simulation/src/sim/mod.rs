@@ -155,9 +155,8 @@ impl SimulationRun {
 
 /// Returns the address of a cluster's API server.
 pub(crate) fn api_address(cluster: &Value) -> Option<Ipv4Addr> {
-    let endpoint = path(cluster, &["status", "endpoint"])?;
-    let host = endpoint.trim_start_matches("https://").trim_end_matches(":6443");
-    host.parse().ok()
+    let endpoint = path(cluster, &["status", "controlPlaneEndpoint"])?;
+    endpoint.trim_end_matches(":6443").parse().ok()
 }
 
 /// Returns the API server of a cluster if it answers.

@@ -85,12 +85,15 @@ fn conditions(object: &Value) -> String {
 fn user_object(kind: &str, object: &Value) -> String {
     let mut status = object["status"].clone();
     if let Some(fields) = status.as_object_mut() {
-        for field in ["conditions", "observedGeneration", "initializedAt", "endpoint", "network"] {
+        for field in ["conditions", "observedGeneration", "initializedAt", "controlPlaneEndpoint", "network"]
+        {
             fields.remove(field);
         }
         let control_planes = fields.get_mut("controlPlanes").and_then(Value::as_array_mut);
         for fields in control_planes.into_iter().flatten().filter_map(Value::as_object_mut) {
             fields.remove("address");
+            let name = fields.get("name").and_then(Value::as_str).map(group);
+            fields.insert("name".to_owned(), name.into());
         }
     }
     let meta = &object["metadata"];
@@ -157,9 +160,11 @@ fn group(name: &str) -> String {
 
 /// Replaces the machine number in a volume's name and removes the UID.
 fn volume(name: &str) -> String {
+    // The last one is the first extra disk.
+    let is_of_machine = [".cidata.", ".root.", ".vdc."].iter().any(|part| name.contains(part));
     let words: Vec<&str> = name.split('.').collect();
     match words.as_slice() {
-        [namespace, machine, _, rest @ ..] if name.contains(".cidata.") || name.contains(".root.") => {
+        [namespace, machine, _, rest @ ..] if is_of_machine => {
             format!("{namespace}.{}.{}", group(machine), rest.join("."))
         }
         _ => name.to_owned(),

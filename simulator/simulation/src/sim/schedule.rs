@@ -60,6 +60,8 @@ pub(crate) enum Action {
     SetUpgradeStrategy(usize, bool),
     /// Sets the memory of the control plane in GiB, which is allowed until the cluster is initialized.
     ResizeControlPlane(usize, u64),
+    /// Sets the number of control planes to 1, 3 or 5.
+    ScaleControlPlane(usize, u64),
     SetPaused(usize, bool),
     SetDeletionPolicy(usize, bool),
     DeleteCluster(usize, Propagation),
@@ -86,6 +88,12 @@ pub(crate) enum Action {
     /// Deletes the upgrade journal of a cluster.
     DeleteJournal(usize),
     DeleteMachine(u64),
+    /// Sets the power state in the spec of a machine.
+    SetPowerState(u64, &'static str),
+    /// Sets the network connection in the spec of a machine.
+    SetNetwork(u64, &'static str),
+    /// Requests a restart of a machine: a power cut if true, otherwise with a shutdown.
+    RestartMachine(u64, bool),
     /// Deletes the namespace with all clusters.
     DeleteNamespace,
     /// Deletes the Secret of a cluster with this suffix.
@@ -169,7 +177,11 @@ impl Schedule {
             actions.extend(restored_upgrades(rng, clusters, length));
             let rng = &mut Rng::new(seed).derive("upgrades that replace workers");
             actions.extend(replaced_workers(rng, clusters, length));
+        } else {
+            let rng = &mut Rng::new(seed).derive("control planes");
+            actions.extend(scaled_control_planes(rng, clusters, length));
         }
+        actions.extend(rehearsed_failures(&mut Rng::new(seed).derive("rehearsed failures"), length));
         actions.extend(seed_cluster_faults(&mut Rng::new(seed).derive("seed cluster"), clusters, length));
         actions.sort_by_key(|action| action.at);
         Self {
@@ -289,6 +301,41 @@ fn replaced_workers(rng: &mut Rng, clusters: usize, length: Duration) -> Vec<Sch
         action: Action::SetUpgradeStrategy(pool(rng, clusters), rng.with_probability(800_000)),
     };
     (0..number).map(&mut action).collect()
+}
+
+/// Draws changes of the number of control planes, from their own generator.
+fn scaled_control_planes(rng: &mut Rng, clusters: usize, length: Duration) -> Vec<ScheduledAction> {
+    if !rng.with_probability(500_000) {
+        return Vec::new();
+    }
+    let number = 1 + rng.below(3);
+    let mut action = |_| ScheduledAction {
+        at: rng.duration_between(Duration::ZERO, length),
+        action: Action::ScaleControlPlane(
+            usize::try_from(rng.below(clusters as u64)).unwrap_or_default(),
+            [1, 3, 3, 5][usize::try_from(rng.below(4)).unwrap_or_default()],
+        ),
+    };
+    (0..number).map(&mut action).collect()
+}
+
+/// Draws machines that a user halts, suspends, isolates or restarts, from their own generator.
+fn rehearsed_failures(rng: &mut Rng, length: Duration) -> Vec<ScheduledAction> {
+    let many = if rng.with_probability(400_000) { 1 + rng.below(6) } else { 0 };
+    let one = |_| {
+        let at = rng.duration_between(Duration::ZERO, length);
+        let which = rng.next_u64();
+        let action = match rng.below(9) {
+            0 | 1 => Action::SetPowerState(which, "Halted"),
+            2 => Action::SetPowerState(which, "Suspended"),
+            3 | 4 => Action::SetPowerState(which, "Running"),
+            5 => Action::SetNetwork(which, "Isolated"),
+            6 => Action::SetNetwork(which, "Connected"),
+            _ => Action::RestartMachine(which, rng.with_probability(500_000)),
+        };
+        ScheduledAction { at, action }
+    };
+    (0..many).map(one).collect()
 }
 
 /// Draws rare events in the seed cluster, from their own generator.

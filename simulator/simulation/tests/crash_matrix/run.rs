@@ -152,7 +152,7 @@ fn seed_changes(env: &Environment) -> Vec<String> {
 fn child_changes(env: &Environment) -> Vec<String> {
     let kinds = ["nodes", "secrets", "pods", "jobs"];
     let apis = env.list("DevCluster").into_iter().filter_map(|cluster| {
-        let endpoint = cluster["status"]["endpoint"].as_str()?;
+        let endpoint = cluster["status"]["controlPlaneEndpoint"].as_str()?;
         let address = endpoint.trim_start_matches("https://").trim_end_matches(":6443");
         env.host().machines.api(address.parse().ok()?)
     });

@@ -111,6 +111,21 @@ pub const ORPHANED_RESOURCES: Scenario = Scenario {
 pub const ADDONS: Scenario =
     Scenario { name: "add-ons", prepare: |_| {}, perform: |run| addons(run).boxed_local() };
 
+/// A node fails, and its machine is replaced.
+pub const UNHEALTHY_MACHINE: Scenario = Scenario {
+    name: "unhealthy machine",
+    prepare: |_| {},
+    perform: |run| unhealthy_machine(run).boxed_local(),
+};
+
+/// Adds two control planes and removes them again.
+pub const CONTROL_PLANES: Scenario =
+    Scenario { name: "control planes", prepare: |_| {}, perform: |run| control_planes(run).boxed_local() };
+
+/// Halts, suspends, isolates and restarts a worker.
+pub const OUTAGES: Scenario =
+    Scenario { name: "outages", prepare: |_| {}, perform: |run| outages(run).boxed_local() };
+
 /// Upgrades a cluster that has a pod on its worker and an upgrade check.
 pub const UPGRADE: Scenario =
     Scenario { name: "upgrade", prepare: |_| {}, perform: |run| upgrade(run).boxed_local() };
@@ -131,7 +146,9 @@ pub const REVERTED_VERSION: Scenario = Scenario {
 
 fn create_cluster(run: &mut ScenarioRun, workers: u64) {
     run.env.create(cluster("demo", "local", VERSION)).unwrap();
-    run.env.create(pool("demo-w", "demo", workers)).unwrap();
+    let mut pool = pool("demo-w", "demo", workers);
+    pool["spec"]["machine"]["extraDisks"] = json!([{"name": "data", "size": "1Gi"}]);
+    run.env.create(pool).unwrap();
 }
 
 async fn until_ready(run: &mut ScenarioRun, machines: usize) {
@@ -261,6 +278,60 @@ async fn addons(run: &mut ScenarioRun) {
         })
         .await;
     }
+}
+
+async fn control_planes(run: &mut ScenarioRun) {
+    create(run).await;
+    for (replicas, machines) in [(3, 4), (1, 2)] {
+        patch_spec(run, "DevCluster", "demo", &json!({"controlPlane": {"replicas": replicas}}));
+        until_ready(run, machines).await;
+    }
+}
+
+async fn unhealthy_machine(run: &mut ScenarioRun) {
+    create(run).await;
+    patch_spec(run, "DevCluster", "demo", &json!({"machineHealthCheck": {"nodeNotReadySeconds": 60}}));
+    run.env.host().machines.set_isolated("default.demo-w-0", true);
+    run.until("replaced", async |env| env.get("DevMachine", "demo-w-0").is_none()).await;
+    until_ready(run, 2).await;
+}
+
+async fn outages(run: &mut ScenarioRun) {
+    create(run).await;
+    for (outage, end) in [
+        (json!({"powerState": "Halted"}), json!({"powerState": "Running"})),
+        (json!({"powerState": "Suspended"}), json!({"powerState": "Running"})),
+        (json!({"network": "Isolated"}), json!({"network": "Connected"})),
+    ] {
+        patch_spec(run, "DevMachine", "demo-w-0", &outage);
+        run.until("not Ready", async |env| {
+            ["Halted", "Suspended", "Isolated"].contains(&phase_of_worker(env).as_str())
+        })
+        .await;
+        patch_spec(run, "DevMachine", "demo-w-0", &end);
+        until_ready(run, 2).await;
+        // A guest that still boots does not react to the request to shut down.
+        run.advance(Duration::from_secs(30)).await;
+    }
+    for value in ["Clean", "PowerCut"] {
+        if run.problem.is_none() {
+            let annotations = json!({"seedbed.dev/restart": value});
+            let patch = json!({"metadata": {"annotations": annotations}});
+            run.env.patch("DevMachine", "demo-w-0", &patch).unwrap();
+        }
+        run.until("restarted", async |env| {
+            let machine = env.get("DevMachine", "demo-w-0").unwrap_or_default();
+            machine["metadata"]["annotations"]["seedbed.dev/restart"].is_null()
+        })
+        .await;
+        until_ready(run, 2).await;
+        run.advance(Duration::from_secs(30)).await;
+    }
+}
+
+fn phase_of_worker(env: &Environment) -> String {
+    let machine = env.get("DevMachine", "demo-w-0").unwrap_or_default();
+    machine["status"]["phase"].as_str().unwrap_or_default().to_owned()
 }
 
 async fn missing_reservation(run: &mut ScenarioRun) {

@@ -105,14 +105,20 @@ async fn unresponsive_host_causes_no_repeated_writes() {
 /// A permanent fault: a description and the function that causes it.
 type Disturbance = (&'static str, fn(&Environment));
 
-const LASTING: [Disturbance; 8] = [
+const LASTING: [Disturbance; 10] = [
     ("connection lost", |env| env.set_disconnected("local", true)),
     ("API server unreachable", |env| env.set_partitioned(child_address(env), true)),
     ("worker suspended", |env| {
-        env.host().simulated.set_suspended("default.demo-workers-0", true);
+        env.patch_spec("DevMachine", "demo-workers-0", &json!({"powerState": "Suspended"})).unwrap();
+    }),
+    ("worker halted", |env| {
+        env.patch_spec("DevMachine", "demo-workers-0", &json!({"powerState": "Halted"})).unwrap();
+    }),
+    ("worker isolated", |env| {
+        env.patch_spec("DevMachine", "demo-workers-0", &json!({"network": "Isolated"})).unwrap();
     }),
     ("control plane suspended", |env| {
-        env.host().simulated.set_suspended("default.demo-cp-0", true);
+        env.patch_spec("DevMachine", "demo-cp-0", &json!({"powerState": "Suspended"})).unwrap();
     }),
     ("keys deleted", |env| drop(env.delete("Secret", "demo-ca"))),
     ("storage pool full", |env| {
@@ -246,11 +252,9 @@ async fn workers_are_unknown_while_the_host_is_unreachable() {
     env.set_disconnected("local", false);
     until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
 
-    env.host().simulated.set_suspended("default.demo-workers-0", true);
-    until(&env, "reported", async |env| {
-        reason(env, "NodePool", "demo-workers", "Ready") == "WorkersNotReady"
-    })
-    .await;
-    assert_eq!(reason(&env, "DevMachine", "demo-workers-0", "Ready"), "NotRunning");
+    env.patch_spec("DevMachine", "demo-workers-0", &json!({"powerState": "Suspended"})).unwrap();
+    until(&env, "reported", async |env| reason(env, "NodePool", "demo-workers", "Ready") == "Suspended")
+        .await;
+    assert_eq!(reason(&env, "DevMachine", "demo-workers-0", "Ready"), "Suspended");
     assert_eq!(of_node(&env), "NodeReady", "the API server still reports the last status");
 }

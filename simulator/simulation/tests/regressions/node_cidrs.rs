@@ -22,7 +22,7 @@ async fn node_cidr_of_a_pending_write_is_not_allocated_again() {
     for name in ["first", "second"] {
         until(&env, "Ready", async |env| is_ready(env, "DevCluster", name)).await;
     }
-    let address = |name: &str| env.get("DevCluster", name).unwrap()["status"]["endpoint"].clone();
+    let address = |name: &str| env.get("DevCluster", name).unwrap()["status"]["controlPlaneEndpoint"].clone();
     assert_ne!(address("first"), address("second"));
 }
 

@@ -29,15 +29,13 @@ async fn orphaned_node_is_deleted_after_the_control_plane_resumes() {
     let env = environment();
     let _operator = env.start_operator();
     ready_with(&env, 2).await;
-    let control_plane = |suspended| {
-        let host = env.host();
-        host.simulated.set_suspended("default.demo-cp-0", suspended);
-    };
-    control_plane(true);
+    let control_plane =
+        |state: &str| env.patch_spec("DevMachine", "demo-cp-0", &json!({"powerState": state})).unwrap();
+    control_plane("Suspended");
     env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 1})).unwrap();
     until(&env, "deleted", async |env| env.list("DevMachine").len() == 2).await;
     sleep(Duration::from_mins(5)).await;
-    control_plane(false);
+    control_plane("Running");
     until(&env, "deleted", async |env| !has_node(env, "demo-workers-1")).await;
 }
 
@@ -46,17 +44,15 @@ async fn node_is_not_ready_while_machine_is_suspended() {
     let env = environment();
     let _operator = env.start_operator();
     ready_with(&env, 1).await;
-    let suspended = |suspended| {
-        let host = env.host();
-        host.simulated.set_suspended("default.demo-workers-0", suspended);
-    };
+    let worker =
+        |state: &str| env.patch_spec("DevMachine", "demo-workers-0", &json!({"powerState": state})).unwrap();
     let is = async |env: &Environment, status: &str| {
         get_in_child(env, "nodes", "", "demo-workers-0").unwrap()["status"]["conditions"][0]["status"]
             == status
     };
-    suspended(true);
+    worker("Suspended");
     until(&env, "the node is not ready", async |env| is(env, "Unknown").await).await;
-    suspended(false);
+    worker("Running");
     until(&env, "the node is ready", async |env| is(env, "True").await).await;
 }
 

@@ -49,3 +49,18 @@ async fn upgrade_succeeds_if_the_new_control_plane_has_its_version() {
     let found = env.host().machines.kubelet_versions(child_address(&env));
     assert!(found.iter().all(|(_, kubelet)| kubelet == NEXT_VERSION), "{found:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn nodes_join_through_the_name_of_the_api_server() {
+    let env = environment();
+    let _operator = env.start_operator();
+    let mut named = cluster("demo", "local", VERSION);
+    named["spec"]["controlPlaneEndpoint"] = json!("api.example.com");
+    named["spec"]["controlPlane"]["replicas"] = json!(3);
+    env.create(named).unwrap();
+    env.create(pool("workers", "demo", 1)).unwrap();
+    until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
+    until(&env, "Ready", async |env| is_ready(env, "NodePool", "workers")).await;
+    let cluster = env.get("DevCluster", "demo").unwrap();
+    assert_eq!(cluster["status"]["controlPlaneEndpoint"], "api.example.com:6443");
+}

@@ -7,8 +7,12 @@ use seedbed_simulation::objects::cluster_upgrade;
 use super::run::{Fault, NEW, OLD, Run};
 
 /// Runs an upgrade and injects a fault during a phase.
-async fn upgrade_with_fault(phase: &str, fault: Fault, workers: u64, pools: usize) {
-    let mut run = Run::ready(workers, pools).await;
+async fn upgrade_with_fault(
+    phase: &str,
+    fault: Fault,
+    (control_planes, workers, pools): (usize, u64, usize),
+) {
+    let mut run = Run::ready_with(control_planes, workers, pools).await;
     run.create_object("before");
     run.env.create(cluster_upgrade("next", "demo", NEW)).unwrap();
     run.until(phase, |run| run.state(phase).is_some_and(|state| state == "Running" || state == "Succeeded"))
@@ -80,11 +84,11 @@ fn upgrade_completes_despite_faults(
     )]
     fault: Fault,
 ) {
-    for (workers, pools) in [(0, 0), (1, 1), (5, 2)] {
+    for (control_planes, workers, pools) in [(1, 0, 0), (1, 1, 1), (1, 5, 2), (3, 1, 1)] {
         // Waiting for ten hanging workers, one after another, takes days.
         if fault == Fault::Hangs && workers > 1 {
             continue;
         }
-        run_in_virtual_time(upgrade_with_fault(phase, fault, workers, pools));
+        run_in_virtual_time(upgrade_with_fault(phase, fault, (control_planes, workers, pools)));
     }
 }

@@ -44,7 +44,8 @@ fn node_without_machine_does_not_block_an_upgrade() {
 /// Creates a cluster with one worker that is still being created.
 fn creating(version: &str) -> Run {
     let env = environment();
-    let run = Run { operator: Some(env.start_operator()), env, name: String::new(), workers: 1, pools: 1 };
+    let operator = Some(env.start_operator());
+    let run = Run { operator, env, name: String::new(), control_planes: 1, workers: 1, pools: 1 };
     run.env.create(release(NEW)).unwrap();
     run.env.create(cluster("demo", "local", version)).unwrap();
     run.env.create(pool("demo-w0", "demo", 1)).unwrap();

@@ -62,16 +62,25 @@ pub struct Run {
     pub operator: Option<Operator>,
     /// Name of the upgrade.
     pub name: String,
+    pub control_planes: usize,
     pub workers: u64,
     pub pools: usize,
 }
 
 impl Run {
+    /// Creates a cluster with one control plane, and waits until it is Ready.
     pub async fn ready(workers: u64, pools: usize) -> Self {
+        Self::ready_with(1, workers, pools).await
+    }
+
+    pub async fn ready_with(control_planes: usize, workers: u64, pools: usize) -> Self {
         let env = environment();
-        let run = Self { operator: Some(env.start_operator()), env, name: "next".to_owned(), workers, pools };
+        let operator = Some(env.start_operator());
+        let run = Self { operator, env, name: "next".to_owned(), control_planes, workers, pools };
         run.env.create(release(NEW)).unwrap();
-        run.env.create(cluster("demo", "local", OLD)).unwrap();
+        let mut cluster = cluster("demo", "local", OLD);
+        cluster["spec"]["controlPlane"]["replicas"] = control_planes.into();
+        run.env.create(cluster).unwrap();
         for index in 0..pools {
             run.env.create(pool(&format!("demo-w{index}"), "demo", workers)).unwrap();
         }
@@ -205,7 +214,7 @@ impl Run {
     /// Checks that all nodes have the same version, that user objects still exist, and that nothing is left of the
     /// upgrade in the seed cluster, on the host and on the nodes.
     pub async fn assert_version(&self, version: &str, user_objects: &[&str]) {
-        let nodes = 1 + self.pools * usize::try_from(self.workers).unwrap();
+        let nodes = self.control_planes + self.pools * usize::try_from(self.workers).unwrap();
         // A node that has just lost power becomes not ready only after a while.
         self.until("the cluster is Ready and all kubelets run", |run| {
             run.is_ready() && run.env.host().machines.kubelet_versions(child_address(&run.env)).len() == nodes

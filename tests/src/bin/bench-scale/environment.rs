@@ -93,6 +93,7 @@ impl Benchmark {
             simulator: Some(program("seedbed-simulator")),
             operator: Some(program("seedbed-operator")),
             operator_log_filter: Some(std::env::var("RUST_LOG").unwrap_or_else(|_| "warn".to_owned())),
+            start_at_boot: false,
         };
         let seed_cluster = instance.up(&options, &mut NoProgress).unwrap();
         Self { sizes, seed_cluster, folder: out.to_owned(), log: RefCell::default() }

@@ -58,7 +58,10 @@ async fn defined_once(host: &dyn Hypervisor, spec: &DomainSpec) -> Result<(), Fa
     equal("the undefined domain", &host.domain(&spec.name).await?, &None)
 }
 
-async fn power(host: &dyn Hypervisor, spec: &DomainSpec) -> Result<Option<PowerState>, HypervisorError> {
+pub(super) async fn power(
+    host: &dyn Hypervisor,
+    spec: &DomainSpec,
+) -> Result<Option<PowerState>, HypervisorError> {
     Ok(host.domain(&spec.name).await?.map(|info| info.power))
 }
 

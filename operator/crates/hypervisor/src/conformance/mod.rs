@@ -6,7 +6,9 @@
 
 mod disks;
 mod domains;
+mod extra_disks;
 mod networks;
+mod power;
 mod snapshots;
 mod volumes;
 
@@ -95,6 +97,7 @@ impl Fixture {
                 volume: disk.to_owned(),
                 format: self.disk(disk).format,
                 read_only: false,
+                serial: None,
             }],
             nics: Vec::<NicSpec>::new(),
             name,
@@ -214,7 +217,9 @@ pub async fn run(host: &dyn Hypervisor, fixture: &Fixture) -> Report {
     networks::run(host, fixture, &mut report).await;
     volumes::run(host, fixture, &mut report).await;
     domains::run(host, fixture, &mut report).await;
+    power::run(host, fixture, &mut report).await;
     disks::run(host, fixture, &mut report).await;
+    extra_disks::run(host, fixture, &mut report).await;
     snapshots::run(host, fixture, &mut report).await;
     report.add("all test objects are deleted", nothing_remains(host, fixture).await);
     report

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use super::{Failure, Fixture, Report, conflict, ensure, equal};
-use crate::{Hypervisor, HypervisorError, NetworkSpec, Reservation};
+use crate::{Hypervisor, HypervisorError, NetworkSpec, Reservation, WildcardDomain};
 
 pub(super) async fn run(host: &dyn Hypervisor, fixture: &Fixture, report: &mut Report) {
     report.add("creating and deleting a network is idempotent", created_once(host, fixture).await);
@@ -14,18 +14,22 @@ pub(super) async fn run(host: &dyn Hypervisor, fixture: &Fixture, report: &mut R
     }
 }
 
-fn spec(fixture: &Fixture) -> NetworkSpec {
+pub(super) fn spec(fixture: &Fixture) -> NetworkSpec {
     NetworkSpec {
         name: fixture.name("network"),
         bridge: fixture.bridge.clone(),
         cidr: fixture.cidr,
-        dns_domain: format!("{}.seedbed.test", fixture.prefix),
+        dns_domain: format!("{}.seedbed", fixture.prefix),
+        wildcard_domains: vec![WildcardDomain {
+            name: format!("{}.seedbed.test", fixture.prefix),
+            address: reservation(fixture, 20).ip,
+        }],
         reservations: vec![reservation(fixture, 9)],
         owner: fixture.owner(0),
     }
 }
 
-fn reservation(fixture: &Fixture, index: u32) -> Reservation {
+pub(super) fn reservation(fixture: &Fixture, index: u32) -> Reservation {
     Reservation {
         mac: format!("52:54:00:5e:ed:{index:02x}"),
         ip: Ipv4Addr::from(u32::from(fixture.cidr.network()) + index),

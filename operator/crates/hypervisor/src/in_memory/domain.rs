@@ -1,5 +1,7 @@
 //! The state of a domain.
 
+use std::collections::BTreeSet;
+
 use seedbed_mutations::mutation;
 
 use super::error::CallError;
@@ -12,6 +14,8 @@ pub(super) struct Domain {
     /// Whether the domain has Seedbed's metadata.
     pub(super) has_metadata: bool,
     pub(super) power: PowerState,
+    /// MAC addresses of the network cards that were disconnected since the domain was started.
+    pub(super) disconnected: BTreeSet<String>,
     /// Attached since the domain was started.
     pub(super) hotplugged_disks: Vec<AttachedDisk>,
     /// Whether the first disk has a snapshot.
@@ -19,6 +23,18 @@ pub(super) struct Domain {
 }
 
 impl Domain {
+    /// Creates a domain that is off.
+    pub(super) fn new(spec: DomainSpec, has_metadata: bool) -> Self {
+        Self {
+            spec,
+            has_metadata,
+            power: PowerState::Off,
+            disconnected: BTreeSet::new(),
+            hotplugged_disks: Vec::new(),
+            has_snapshot: false,
+        }
+    }
+
     pub(super) fn info(&self) -> DomainInfo {
         DomainInfo {
             name: self.spec.name.clone(),
@@ -26,6 +42,7 @@ impl Domain {
             owner: self.owner().cloned(),
             spec_hash: self.has_metadata.then(|| self.spec.spec_hash.clone()),
             power: self.power,
+            connected: self.disconnected.is_empty(),
             agent_connected: Some(false),
             memory_bytes: self.spec.memory_bytes,
             cpus: self.spec.cpus,

@@ -3,17 +3,11 @@
 use super::domain::Domain;
 use super::error::CallError;
 use super::state::{Change, State};
-use crate::{AttachedDisk, Boot, DomainSpec, Owner, PowerState};
+use crate::{AttachedDisk, Boot, DomainSpec, NicSpec, Owner, PowerState};
 
 impl State {
     pub(super) fn add_foreign_domain(&mut self, spec: DomainSpec, with_metadata: bool) {
-        self.domains.entry(spec.name.clone()).or_insert(Domain {
-            spec,
-            has_metadata: with_metadata,
-            power: PowerState::Off,
-            hotplugged_disks: Vec::new(),
-            has_snapshot: false,
-        });
+        self.domains.entry(spec.name.clone()).or_insert_with(|| Domain::new(spec, with_metadata));
     }
 
     pub(super) fn define_domain(&mut self, spec: &DomainSpec) -> Result<(), CallError> {
@@ -43,11 +37,10 @@ impl State {
         }
         // A running domain keeps running after a redefinition.
         let known = self.domains.remove(&spec.name);
-        let (power, hotplugged_disks, has_snapshot) = known
-            .map_or((PowerState::Off, Vec::new(), false), |known| {
-                (known.power, known.hotplugged_disks, known.has_snapshot)
-            });
-        let domain = Domain { spec: spec.clone(), has_metadata: true, power, hotplugged_disks, has_snapshot };
+        let domain = match known {
+            Some(known) => Domain { spec: spec.clone(), has_metadata: true, ..known },
+            None => Domain::new(spec.clone(), true),
+        };
         self.domains.insert(spec.name.clone(), domain);
         self.changes.push(Change::DefinitionChanged(spec.name.clone()));
         Ok(())
@@ -78,6 +71,45 @@ impl State {
         self.set_power(name, PowerState::Running);
         self.changes.push(Change::PoweredOn(Box::new(spec)));
         Ok(())
+    }
+
+    pub(super) fn suspend_domain(&mut self, name: &str, owner: &Owner) -> Result<(), CallError> {
+        self.check_on(name, owner)?;
+        self.suspend(name);
+        Ok(())
+    }
+
+    pub(super) fn set_link(
+        &mut self,
+        name: &str,
+        owner: &Owner,
+        nic: &NicSpec,
+        connected: bool,
+    ) -> Result<(), CallError> {
+        self.check_on(name, owner)?;
+        let Some(domain) = self.domains.get_mut(name).filter(|domain| domain.spec.nics.contains(nic)) else {
+            return Err(CallError::NotFound(format!("network card {} of domain {name}", nic.mac)));
+        };
+        let changed = if connected {
+            domain.disconnected.remove(&nic.mac)
+        } else {
+            domain.disconnected.insert(nic.mac.clone())
+        };
+        if changed {
+            self.changes.push(Change::LinkChanged(name.to_owned(), connected));
+        }
+        Ok(())
+    }
+
+    /// Fails if the domain is off.
+    fn check_on(&self, name: &str, owner: &Owner) -> Result<&Domain, CallError> {
+        let domain = self.owned(name, owner)?.ok_or_else(|| CallError::NotFound(format!("domain {name}")))?;
+        if matches!(domain.power, PowerState::Running | PowerState::Paused) {
+            return Ok(domain);
+        }
+        Err(CallError::OperationFailed(format!(
+            "domain {name} is off, expected a running one; start it first"
+        )))
     }
 
     pub(super) fn destroy_domain(&mut self, name: &str, owner: &Owner) -> Result<(), CallError> {
@@ -158,19 +190,16 @@ impl State {
         if let Some(problem) = disk.validate_serial() {
             return Err(CallError::OperationFailed(problem));
         }
-        let domain = self.owned(name, owner)?.ok_or_else(|| CallError::NotFound(format!("domain {name}")))?;
-        if !matches!(domain.power, PowerState::Running | PowerState::Paused) {
-            return Err(CallError::OperationFailed(format!(
-                "domain {name} is off, expected a running one; start it first"
-            )));
-        }
-        if let Some(found) = domain.hotplugged_disks.iter().find(|d| d.serial == disk.serial) {
-            if found.volume == disk.volume {
+        let domain = self.check_on(name, owner)?;
+        let defined = domain.spec.disks.iter().filter_map(|d| Some((d.serial.as_ref()?, &d.volume)));
+        let hotplugged = domain.hotplugged_disks.iter().map(|d| (&d.serial, &d.volume));
+        if let Some((_, volume)) = defined.chain(hotplugged).find(|(serial, _)| **serial == disk.serial) {
+            if *volume == disk.volume {
                 return Ok(());
             }
             return Err(CallError::conflict(
                 format!("a disk {} of domain {name}", disk.serial),
-                format!("volume {}", found.volume),
+                format!("volume {volume}"),
                 &format_args!("volume {}", disk.volume),
             ));
         }
@@ -194,6 +223,11 @@ impl State {
         self.domains.get(name).map_or(&[], |domain| &domain.hotplugged_disks)
     }
 
+    /// Returns true if the domain exists and its guest is running. Fails if the domain has another owner.
+    pub(super) fn can_shut_down(&self, name: &str, owner: &Owner) -> Result<bool, CallError> {
+        Ok(self.owned(name, owner)?.is_some_and(|domain| domain.power == PowerState::Running))
+    }
+
     /// Returns true if the domain is running. Fails if it is missing or has another owner.
     pub(super) fn is_running(&self, name: &str, owner: &Owner) -> Result<bool, CallError> {
         let domain = self.owned(name, owner)?.ok_or_else(|| CallError::NotFound(format!("domain {name}")))?;
@@ -214,6 +248,7 @@ impl State {
             domain.power = power;
             if matches!(power, PowerState::Off | PowerState::Crashed) {
                 domain.hotplugged_disks.clear();
+                domain.disconnected.clear();
             }
         }
     }

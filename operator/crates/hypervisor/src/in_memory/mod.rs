@@ -65,6 +65,9 @@ pub trait GuestRuntime: Send + Sync + 'static {
     /// Called when a domain is suspended or resumed.
     fn suspended(&self, _domain: &str, _suspended: bool) {}
 
+    /// Called when the host connects a domain to its network or disconnects it. A domain that starts is connected.
+    fn link_changed(&self, _domain: &str, _connected: bool) {}
+
     /// Returns true if the guest agent of a running domain has opened its channel.
     fn is_agent_connected(&self, domain: &str) -> bool;
 
@@ -108,6 +111,16 @@ impl InMemoryHypervisor {
         self.read(|state| {
             let mut reservations = state.networks.values().flat_map(|n| &n.reservations);
             reservations.find(|r| r.mac == mac).map(|r| r.ip)
+        })
+    }
+
+    /// Returns the address that a machine with the address `client` finds for a DNS name.
+    pub fn resolve(&self, client: Ipv4Addr, name: &str) -> Option<Ipv4Addr> {
+        self.read(|state| {
+            let mut networks = state.networks.values();
+            let network = networks.find(|network| network.cidr.is_some_and(|cidr| cidr.contains(&client)))?;
+            let mut domains = state.dns_domains.get(&network.name)?.iter();
+            domains.find(|domain| domain.name == name).map(|domain| domain.address)
         })
     }
 
@@ -242,6 +255,10 @@ impl InMemoryHypervisor {
                     self.guests.suspended(&name, suspended);
                     name
                 }
+                Change::LinkChanged(name, connected) => {
+                    self.guests.link_changed(&name, connected);
+                    name
+                }
                 Change::SnapshotCreated(name, disk) => {
                     self.guests.snapshot_created(&disk);
                     name
@@ -365,6 +382,20 @@ impl Hypervisor for InMemoryHypervisor {
             }
             HostRequest::StartDomain { name, owner } => {
                 self.try_update(operation, |state| state.start_domain(name, owner))
+            }
+            HostRequest::ShutdownDomain { name, owner } => {
+                let can_shut_down = self.try_update(operation, |state| state.can_shut_down(name, owner))?;
+                // A guest that is still booting ignores the request.
+                if can_shut_down && self.guests.is_agent_connected(name) {
+                    self.cut_power(name);
+                }
+                Ok(())
+            }
+            HostRequest::SuspendDomain { name, owner } => {
+                self.try_update(operation, |state| state.suspend_domain(name, owner))
+            }
+            HostRequest::SetLink { domain, owner, nic, connected } => {
+                self.try_update(operation, |state| state.set_link(domain, owner, nic, *connected))
             }
             HostRequest::DestroyDomain { name, owner } => {
                 self.try_update(format!("destroy domain {name}"), |state| state.destroy_domain(name, owner))

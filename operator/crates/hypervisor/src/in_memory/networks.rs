@@ -37,6 +37,7 @@ impl State {
             }
         }
         self.check_conflicts(spec)?;
+        self.dns_domains.entry(spec.name.clone()).or_insert_with(|| spec.wildcard_domains.clone());
         let network = self.networks.entry(spec.name.clone()).or_insert_with(|| NetworkInfo {
             name: spec.name.clone(),
             owner: Some(spec.owner.clone()),
@@ -91,6 +92,7 @@ impl State {
     pub(super) fn delete_network(&mut self, name: &str, owner: &Owner) -> Result<(), CallError> {
         if self.owned_network(name, owner)?.is_some() {
             self.networks.remove(name);
+            self.dns_domains.remove(name);
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::mem::take;
 
 use super::domain::Domain;
-use crate::{DomainInfo, DomainSpec, HostInfo, Inventory, NetworkInfo, VolumeInfo};
+use crate::{DomainInfo, DomainSpec, HostInfo, Inventory, NetworkInfo, VolumeInfo, WildcardDomain};
 
 /// A change that guests and subscribers are informed about.
 #[derive(Debug)]
@@ -15,6 +15,8 @@ pub(super) enum Change {
     PoweredOff(String),
     /// A domain was suspended (true) or resumed.
     Suspended(String, bool),
+    /// A network card was connected (true) or disconnected.
+    LinkChanged(String, bool),
     /// A snapshot was created: the domain and the volume.
     SnapshotCreated(String, String),
     /// A snapshot was committed: the domain and the volume.
@@ -31,6 +33,8 @@ pub(super) struct State {
     host: HostInfo,
     pub(super) domains: BTreeMap<String, Domain>,
     pub(super) networks: BTreeMap<String, NetworkInfo>,
+    /// The DNS domains of each network.
+    pub(super) dns_domains: BTreeMap<String, Vec<WildcardDomain>>,
     pub(super) volumes: BTreeMap<String, VolumeInfo>,
     pub(super) changes: Vec<Change>,
     /// Whether the storage pool is full.
@@ -44,6 +48,7 @@ impl State {
             host,
             domains: BTreeMap::new(),
             networks: BTreeMap::new(),
+            dns_domains: BTreeMap::new(),
             volumes: BTreeMap::new(),
             changes: Vec::new(),
             full: false,

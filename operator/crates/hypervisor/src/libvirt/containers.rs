@@ -17,8 +17,8 @@ use virt::sys;
 
 use super::session::Session;
 use super::xml::{
-    ATTACHED_NAMESPACE, ContainerSources, DomainXml, IMAGES_DIR, parse_disk_list, parse_domain, pool_path,
-    render_container, render_disk_list,
+    ATTACHED_NAMESPACE, ContainerDisk, ContainerSources, DomainXml, IMAGES_DIR, parse_disk_list,
+    parse_domain, pool_path, render_container, render_disk_list,
 };
 use crate::{AttachedDisk, DiskSpec, DomainSpec, HypervisorError, PowerState, VolumeFormat};
 
@@ -28,7 +28,7 @@ const SNAPSHOT_SUFFIX: &str = ".snapshot.qcow2";
 const MAX_ENVIRONMENT_BYTES: usize = 120 << 10;
 /// Maximum path length of a loop device's file (`LO_NAME_SIZE` minus the final zero). With a longer path, the
 /// LXC driver fails with a misleading error.
-const MAX_ROOT_PATH_BYTES: usize = 63;
+const MAX_LOOP_PATH_BYTES: usize = 63;
 /// How long the file system may stay frozen. A snapshot that takes longer fails.
 const MAX_FREEZE: Duration = Duration::from_mins(1);
 /// Time limit for short commands in a machine.
@@ -69,27 +69,48 @@ impl Session {
         let [root, rest @ ..] = spec.disks.as_slice() else {
             return Err(self.operation_failed("a container machine needs a disk for its root file system"));
         };
-        let pool = self.storage_pool()?;
-        let root = self
-            .find_copy(&pool, &root.volume)?
-            .ok_or_else(|| self.not_found(format!("volume {}", root.volume)))?
-            .path()
-            .map_err(|error| self.map_error(&error))?;
-        if root.len() > MAX_ROOT_PATH_BYTES {
-            return Err(self.operation_failed(format!(
-                "the path of a container machine's disk has {} bytes, and Linux allows {MAX_ROOT_PATH_BYTES} for a loop device: {root}; use a \
-                 storage pool with a shorter path",
-                root.len()
-            )));
-        }
         let images = self.images_pool()?.xml_desc(0).map_err(|error| self.map_error(&error))?;
-        let environment = rest.first().map(|disk| self.cloud_init_environment(disk)).transpose()?;
+        let cloud_init = rest.iter().find(|disk| disk.serial.is_none());
+        let environment = cloud_init.map(|disk| self.cloud_init_environment(disk)).transpose()?;
         let sources = ContainerSources {
-            root: &root,
+            root: &self.loop_file(&root.volume)?,
             images: &pool_path(&images).map_err(|error| self.xml_error(&error))?,
             environment: &environment.unwrap_or_default(),
+            disks: &self.extra_disks(&spec.disks)?,
         };
         render_container(spec, sources).map_err(|error| self.xml_error(&error))
+    }
+
+    /// Returns the extra disks. Their devices have the same names as in a virtual machine.
+    fn extra_disks(&self, disks: &[DiskSpec]) -> Result<Vec<ContainerDisk>, HypervisorError> {
+        let devices = disks.iter().zip('a'..='z');
+        let extra = devices.filter_map(|(disk, letter)| Some((disk, letter, disk.serial.clone()?)));
+        extra
+            .map(|(disk, letter, serial)| {
+                Ok(ContainerDisk {
+                    file: self.loop_file(&disk.volume)?,
+                    device: format!("vd{letter}"),
+                    serial,
+                })
+            })
+            .collect()
+    }
+
+    /// Returns the path of a volume's file if a loop device can use it.
+    fn loop_file(&self, volume: &str) -> Result<String, HypervisorError> {
+        let path = self
+            .find_copy(&self.storage_pool()?, volume)?
+            .ok_or_else(|| self.not_found(format!("volume {volume}")))?
+            .path()
+            .map_err(|error| self.map_error(&error))?;
+        if path.len() > MAX_LOOP_PATH_BYTES {
+            return Err(self.operation_failed(format!(
+                "the path of a container machine's disk has {} bytes, and Linux allows {MAX_LOOP_PATH_BYTES} for a loop device: {path}; use a \
+                 storage pool with a shorter path",
+                path.len()
+            )));
+        }
+        Ok(path)
     }
 
     /// Returns the files of cloud-init's `NoCloud` volume as environment variables, such as
@@ -332,6 +353,7 @@ impl Session {
         domain: &Domain,
         disk: &AttachedDisk,
     ) -> Result<(), HypervisorError> {
+        self.has_disk(name, &self.parsed(domain)?, disk)?;
         let mut attached = self.container_disks(domain)?;
         match attached.iter().find(|(serial, _)| *serial == disk.serial) {
             Some((_, volume)) if *volume == disk.volume => return Ok(()),
@@ -405,7 +427,7 @@ fn snapshot_name(domain: &str, found: &DomainXml) -> String {
 }
 
 /// Sends a signal to process 1 of a container, the only one that libvirt can signal.
-fn signal_init(domain: &Domain, signal: sys::virDomainProcessSignal) -> Result<(), Error> {
+pub(super) fn signal_init(domain: &Domain, signal: sys::virDomainProcessSignal) -> Result<(), Error> {
     // SAFETY: the domain's handle is valid until the call returns.
     let result = unsafe { sys::virDomainSendProcessSignal(domain.as_ptr(), 1, signal, 0) };
     if result < 0 { Err(Error::last_error()) } else { Ok(()) }

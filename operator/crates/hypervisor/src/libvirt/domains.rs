@@ -8,7 +8,9 @@ use virt::sys;
 
 use super::errors::{ErrorKind, classify};
 use super::session::Session;
-use super::xml::{BootPaths, Driver, NAMESPACE, PoolVolumes, parse_domain, parse_metadata, render_domain};
+use super::xml::{
+    BootPaths, DiskXml, Driver, NAMESPACE, PoolVolumes, parse_domain, parse_metadata, render_domain,
+};
 use crate::{Boot, DomainInfo, DomainSpec, DomainType, HypervisorError, Owner, PowerState};
 
 impl Session {
@@ -225,9 +227,10 @@ impl Session {
         } else {
             self.supports_snapshots.then_some(false)
         };
-        // Disks of Seedbed's own definitions have no serial; those of other domains may have one.
+        let connected = !is_on || parsed.owner.is_none() || self.is_connected(domain, &parsed)?;
         let hotplugged_disks = if is_on && parsed.owner.is_some() {
-            let serials = parsed.disks.into_iter().filter_map(|disk| disk.serial);
+            let hotplugged = parsed.disks.into_iter().filter(DiskXml::is_hotplugged);
+            let serials = hotplugged.filter_map(|disk| disk.serial);
             serials.chain(parsed.hotplugged_disks.into_iter().map(|(serial, _)| serial)).collect()
         } else {
             Vec::new()
@@ -238,6 +241,7 @@ impl Session {
             owner: parsed.owner,
             spec_hash: parsed.spec_hash,
             power,
+            connected,
             agent_connected: if is_on { parsed.agent_connected } else { Some(false) },
             memory_bytes: parsed.memory_bytes,
             cpus: parsed.cpus,
@@ -270,7 +274,7 @@ impl Session {
 
     /// Ignores an error if the domain reached the desired state anyway, for example because of a concurrent
     /// call.
-    fn ok_if(
+    pub(super) fn ok_if(
         &self,
         result: Result<(), virt::error::Error>,
         reached: impl FnOnce() -> Result<bool, HypervisorError>,

@@ -24,12 +24,7 @@ impl Session {
         if let Some(problem) = disk.validate_serial() {
             return Err(self.operation_failed(problem));
         }
-        let domain =
-            self.owned_domain(name, owner)?.ok_or_else(|| self.not_found(format!("domain {name}")))?;
-        if !matches!(self.power(&domain)?, PowerState::Running | PowerState::Paused) {
-            return Err(self
-                .operation_failed(format!("domain {name} is off, expected a running one; start it first")));
-        }
+        let domain = self.running_domain(name, owner)?;
         if self.driver == Driver::Lxc {
             return self.attach_to_container(name, &domain, disk);
         }
@@ -123,7 +118,7 @@ impl Session {
         if self.power(domain)? == PowerState::Off {
             return Ok(None);
         }
-        let Some(disk) = find_by_serial(&found.disks, serial) else {
+        let Some(disk) = find_by_serial(&found.disks, serial).filter(|disk| disk.is_hotplugged()) else {
             return Ok(None);
         };
         match (disk.target.chars().last(), &disk.volume) {
@@ -136,7 +131,12 @@ impl Session {
     }
 
     /// Returns true if the disk is attached. Returns a conflict if another volume has its serial.
-    fn has_disk(&self, name: &str, domain: &DomainXml, disk: &AttachedDisk) -> Result<bool, HypervisorError> {
+    pub(super) fn has_disk(
+        &self,
+        name: &str,
+        domain: &DomainXml,
+        disk: &AttachedDisk,
+    ) -> Result<bool, HypervisorError> {
         let Some(found) = find_by_serial(&domain.disks, &disk.serial) else {
             return Ok(false);
         };

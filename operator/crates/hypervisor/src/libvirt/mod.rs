@@ -17,6 +17,7 @@ mod host;
 mod hotplug;
 mod locks;
 mod networks;
+mod power;
 mod session;
 mod snapshots;
 mod upload;
@@ -148,6 +149,7 @@ impl Hypervisor for Libvirt {
             HostRequest::EnsureNetwork { .. }
             | HostRequest::DeleteNetwork { .. }
             | HostRequest::StartDomain { .. }
+            | HostRequest::SuspendDomain { .. }
             | HostRequest::DestroyDomain { .. } => (&self.calls, limits.power),
             HostRequest::CreateVolume { spec } if spec.is_copy() => (&self.uploads, COPY_TIMEOUT),
             HostRequest::CreateSnapshot { .. } | HostRequest::RevertToSnapshot { .. } => {
@@ -159,6 +161,8 @@ impl Hypervisor for Libvirt {
             HostRequest::AttachDisk { .. } => (&self.agent_calls, COPY_TIMEOUT),
             // Like an agent command, this blocks its slot while the guest is unresponsive.
             HostRequest::DetachDisk { .. } => (&self.agent_calls, DETACH_TIMEOUT + limits.call),
+            // libvirt asks the guest agent first.
+            HostRequest::ShutdownDomain { .. } => (&self.agent_calls, limits.power),
             HostRequest::AgentCommand { timeout, .. } => (&self.agent_calls, *timeout + AGENT_MARGIN),
             _ => (&self.calls, limits.call),
         };
@@ -217,6 +221,11 @@ impl Session {
             HostRequest::DeleteVolume { name } => self.delete_volume(name),
             HostRequest::DefineDomain { spec } => self.define_domain(spec),
             HostRequest::StartDomain { name, owner } => self.start_domain(name, owner),
+            HostRequest::ShutdownDomain { name, owner } => self.shutdown_domain(name, owner),
+            HostRequest::SuspendDomain { name, owner } => self.suspend_domain(name, owner),
+            HostRequest::SetLink { domain, owner, nic, connected } => {
+                self.set_link(domain, owner, nic, *connected)
+            }
             HostRequest::DestroyDomain { name, owner } => self.destroy_domain(name, owner),
             HostRequest::UndefineDomain { name, owner } => self.undefine_domain(name, owner),
             HostRequest::DisownDomain { name, owner } => self.disown_domain(name, owner),

@@ -12,7 +12,7 @@ use crate::in_memory::InMemoryHypervisor;
 use crate::{HostInfo, HostRequest, HostResponse, Hypervisor, VolumeInfo};
 
 /// Version of the protocol, which has to be the same on both sides.
-pub const PROTOCOL: u32 = 6;
+pub const PROTOCOL: u32 = 7;
 
 /// The first message on a connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

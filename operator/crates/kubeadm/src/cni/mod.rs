@@ -9,6 +9,8 @@
 //! traffic that leaves the cluster's pod CIDR. Traffic between nodes stays on the cluster's bridge on the host, which
 //! forwards frames regardless of their IP addresses, so the host's firewall needs no rules for pod CIDRs.
 //!
+//! Packets to Services that kube-proxy does not know yet never leave the node.
+//!
 //! This network does not enforce `NetworkPolicy` objects.
 
 mod pod_cidr;
@@ -19,7 +21,7 @@ use std::net::Ipv4Addr;
 use ipnet::Ipv4Net;
 
 pub use pod_cidr::{BridgeNetwork, DEFAULT_POD_PREFIX_LEN, host_index, nth_pod_cidr};
-pub use render::{CONFLIST, MASQUERADE, ROUTES, UNIT, UNIT_FILE};
+pub use render::{CONFLIST, ROUTES, RULES, UNIT, UNIT_FILE};
 
 /// The pod network cannot be configured.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]

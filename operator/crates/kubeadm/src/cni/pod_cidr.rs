@@ -35,6 +35,7 @@ fn pod_cidr_count(pod_cidr: Ipv4Net, pod_prefix_len: u8) -> u64 {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BridgeNetwork {
     pub(super) pod_cidr: Ipv4Net,
+    pub(super) service_cidr: Ipv4Net,
     pub(super) node_cidr: Ipv4Net,
     pub(super) pod_prefix_len: u8,
     pub(super) host_indices: RangeInclusive<u32>,
@@ -47,6 +48,7 @@ impl BridgeNetwork {
     /// addresses.
     pub fn new(
         pod_cidr: Ipv4Net,
+        service_cidr: Ipv4Net,
         node_cidr: Ipv4Net,
         pod_prefix_len: u8,
         host_indices: RangeInclusive<u32>,
@@ -59,7 +61,9 @@ impl BridgeNetwork {
         if available < needed {
             return Err(CniError::PodCidrTooSmall { pod_cidr, pod_prefix_len, available, needed });
         }
-        Ok(Self { pod_cidr: pod_cidr.trunc(), node_cidr: node_cidr.trunc(), pod_prefix_len, host_indices })
+        let [pod_cidr, service_cidr, node_cidr] =
+            [pod_cidr, service_cidr, node_cidr].map(|cidr| cidr.trunc());
+        Ok(Self { pod_cidr, service_cidr, node_cidr, pod_prefix_len, host_indices })
     }
 
     /// Returns the pod CIDR of the machine with this address.
@@ -131,6 +135,7 @@ mod tests {
     fn too_small_pod_cidr_is_rejected() {
         let error = BridgeNetwork::new(
             "10.244.0.0/20".parse().unwrap(),
+            "10.96.0.0/16".parse().unwrap(),
             "192.168.100.0/24".parse().unwrap(),
             24,
             10..=200,
@@ -147,6 +152,7 @@ mod tests {
     fn address_outside_machine_indices_is_rejected() {
         let network = BridgeNetwork::new(
             "10.244.0.0/16".parse().unwrap(),
+            "10.96.0.0/16".parse().unwrap(),
             "192.168.100.0/24".parse().unwrap(),
             24,
             10..=200,

@@ -12,8 +12,8 @@ use super::{BridgeNetwork, CniError};
 pub const CONFLIST: &str = "/etc/cni/net.d/10-seedbed.conflist";
 /// The routes to other nodes, as commands for `ip -batch`.
 pub const ROUTES: &str = "/etc/seedbed/pod-routes";
-/// The masquerading rules, as a script for `nft -f`.
-pub const MASQUERADE: &str = "/etc/seedbed/pod-masquerade.nft";
+/// The rules for packets that leave the node, as a script for `nft -f`.
+pub const RULES: &str = "/etc/seedbed/pod-network.nft";
 /// The systemd unit that sets up routes and masquerading at each boot. Starting it again is safe.
 pub const UNIT: &str = "seedbed-pod-network.service";
 /// The path of the unit file.
@@ -26,7 +26,7 @@ impl BridgeNetwork {
         Ok(vec![
             GuestFile::public(CONFLIST, conflist(&pods.to_string())),
             GuestFile::public(ROUTES, self.routes(machine)),
-            GuestFile::public(MASQUERADE, masquerade(&self.pod_cidr.to_string())),
+            GuestFile::public(RULES, rules(&self.pod_cidr.to_string(), &self.service_cidr.to_string())),
             GuestFile::public(UNIT_FILE, unit()),
         ])
     }
@@ -63,8 +63,12 @@ fn conflist(pods: &str) -> String {
     format!("{configuration:#}\n")
 }
 
-/// The first two lines make the script idempotent: nft applies a whole file in one transaction.
-fn masquerade(pod_cidr: &str) -> String {
+/// Renders the rules. The first two lines make the script idempotent: nft applies a whole file in one transaction.
+///
+/// A packet that still has the address of a Service when it leaves the node was sent before kube-proxy knew the Service. Outside
+/// of the cluster, another machine could answer, and the client would keep that connection. Once kube-proxy knows the Service, the
+/// client's next packet arrives, because a dropped one leaves no trace in connection tracking.
+fn rules(pod_cidr: &str, service_cidr: &str) -> String {
     format!(
         "table ip seedbed_pods
 delete table ip seedbed_pods
@@ -72,6 +76,10 @@ table ip seedbed_pods {{
   chain postrouting {{
     type nat hook postrouting priority srcnat; policy accept;
     ip saddr {pod_cidr} ip daddr != {{ {pod_cidr}, 224.0.0.0/4 }} masquerade
+  }}
+  chain services {{
+    type filter hook postrouting priority filter; policy accept;
+    ip daddr {service_cidr} drop
   }}
 }}
 "
@@ -81,7 +89,7 @@ table ip seedbed_pods {{
 fn unit() -> String {
     format!(
         "[Unit]
-Description=Seedbed pod network: routes to the pods of other nodes, and masquerading
+Description=Seedbed pod network: routes to the pods of other nodes, and rules for packets that leave the node
 Wants=network-online.target
 After=network-online.target
 
@@ -89,7 +97,7 @@ After=network-online.target
 Type=oneshot
 RemainAfterExit=yes
 ExecStart=ip -batch {ROUTES}
-ExecStart=nft -f {MASQUERADE}
+ExecStart=nft -f {RULES}
 Restart=on-failure
 RestartSec=2
 

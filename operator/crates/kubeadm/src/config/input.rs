@@ -88,11 +88,13 @@ pub struct InitInput {
     pub patches: Vec<KubeadmPatch>,
 }
 
-/// Input for the configuration of `kubeadm join` on a worker.
+/// Input for the configuration of `kubeadm join`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinInput {
     /// The node that joins.
     pub node: NodeInput,
+    /// Whether the node becomes part of the control plane.
+    pub is_control_plane: bool,
     /// The endpoint of the API server.
     pub endpoint: Endpoint,
     /// The cluster's CA certificate in PEM format.

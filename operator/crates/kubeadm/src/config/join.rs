@@ -13,18 +13,33 @@ use super::{
     RenderedJoin,
     documents::{apply_patches, with_type_meta},
     init::kubelet_configuration,
+    static_pod_patches,
 };
 use crate::{
     patch::{PatchError, PatchProblem},
     timing::SettingTarget,
 };
 
-/// Renders the files of a joining worker: the configuration, the discovery kubeconfig and the kubelet patch of its pool.
+/// Renders the files of a joining node: the configuration, the discovery kubeconfig, and the patches of its pool or of the
+/// control plane's pods.
 pub fn render_join(input: &JoinInput) -> Result<RenderedJoin, ConfigError> {
     let mut configuration =
         join_configuration(&input.node, input.timing, &input.patches, &input.pool_patches)?;
     let changes = kubelet_config_patch(input.timing, &input.patches, &input.pool_patches)?;
-    if changes.is_some() {
+    let mut patches = Vec::new();
+    if input.is_control_plane {
+        // kubeadm creates the certificates from the authorities on the machine, and downloads nothing.
+        configuration["controlPlane"] = json!({
+            "localAPIEndpoint": {"advertiseAddress": input.node.address, "bindPort": input.endpoint.port},
+        });
+        patches = static_pod_patches::patches(input.timing)?;
+    }
+    if let Some(changes) = changes {
+        let content = yaml::value_to_yaml("kubelet patch", &changes)?;
+        let path = format!("{KUBEADM_PATCHES_DIR}/kubeletconfiguration0+merge.yaml");
+        patches.push(GuestFile::public(path, content));
+    }
+    if !patches.is_empty() {
         configuration["patches"] = json!({"directory": KUBEADM_PATCHES_DIR});
     }
     let discovery = Kubeconfig {
@@ -43,13 +58,7 @@ pub fn render_join(input: &JoinInput) -> Result<RenderedJoin, ConfigError> {
         ),
         GuestFile::secret(DISCOVERY_KUBECONFIG, discovery.render()?),
     ];
-    if let Some(changes) = changes {
-        let content = yaml::value_to_yaml("kubelet patch", &changes)?;
-        files.push(GuestFile::public(
-            format!("{KUBEADM_PATCHES_DIR}/kubeletconfiguration0+merge.yaml"),
-            content,
-        ));
-    }
+    files.extend(patches);
     Ok(RenderedJoin { files })
 }
 

@@ -17,7 +17,7 @@ pub use pki_files::pki_files;
 
 use std::{
     fmt::{self, Write},
-    net::IpAddr,
+    net::{IpAddr, Ipv4Addr},
     path::Path,
 };
 
@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 use crate::{
     config::{KUBEADM_CONFIG, RenderedInit, RenderedJoin},
     containerd::{self, ContainerdError},
-    drop_in,
+    drop_in, virtual_ip,
 };
 use pki_files::PKI_DIR;
 
@@ -99,6 +99,8 @@ pub struct Machine {
     pub hostname: String,
     /// The IP address. The script waits for it before it runs kubeadm.
     pub address: IpAddr,
+    /// The address of the API server, which keepalived gives to one of the control plane nodes. `None` for workers.
+    pub virtual_ip: Option<Ipv4Addr>,
     /// The user's files.
     pub files: Vec<GuestFile>,
     /// The files of the pod network, including [`crate::cni::UNIT_FILE`]. Empty if the user installs a pod network.
@@ -118,6 +120,7 @@ impl fmt::Debug for Machine {
         f.debug_struct("Machine")
             .field("hostname", &self.hostname)
             .field("address", &self.address)
+            .field("virtual_ip", &self.virtual_ip)
             .field("files", &self.files)
             .field("network", &self.network)
             .field("containerd", &self.containerd)
@@ -168,6 +171,19 @@ pub fn init(
     job(config.files, files, &kubeadm, machine)
 }
 
+/// Renders the job that adds a node to the control plane of a cluster.
+///
+/// The script runs `kubeadm join` once: a second run would find the etcd member of the first, whose data is gone. The caller
+/// removes the member before the next job.
+pub fn join_control_plane(
+    config: RenderedJoin,
+    pki: &ClusterPki,
+    machine: &Machine,
+) -> Result<JobFiles, ContainerdError> {
+    let kubeadm = format!("  prepare\n  kubeadm join --config {KUBEADM_CONFIG}\n");
+    job(config.files, pki_files(pki, PKI_DIR), &kubeadm, machine)
+}
+
 /// Renders the job that joins a worker to the cluster.
 pub fn join(config: RenderedJoin, machine: &Machine) -> Result<JobFiles, ContainerdError> {
     // A failed join leaves files behind.
@@ -189,6 +205,7 @@ fn job(
     let mut files = machine.files.clone();
     files.extend(containerd::files(&machine.containerd)?);
     files.extend(drop_in::files(machine.timing));
+    files.extend(machine.virtual_ip.into_iter().flat_map(|ip| virtual_ip::files(ip, machine.timing)));
     let script = script::render(machine, &files, kubeadm);
     files.extend_from_slice(&machine.network);
     files.extend(config);

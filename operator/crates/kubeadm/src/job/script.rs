@@ -18,6 +18,9 @@ pub(super) const WAIT_SECONDS: u32 = 900;
 /// The number of seconds after the first failure in which the script retries kubeadm.
 const RETRY_SECONDS: u32 = 300;
 
+/// How long the machine may have no address before systemd-networkd reads its configuration again, in seconds.
+const NETWORK_RELOAD_SECONDS: u32 = 20;
+
 /// Returns the shell function `retry`, which retries a kubeadm command.
 ///
 /// kubeadm does not repeat some of its requests, which time out after ten seconds. That is too short for an API server
@@ -90,6 +93,8 @@ fail() {{ echo \"seedbed: $*\" >&2; exit 1; }}
     )
 }
 
+/// Waits for the name and the address. On a busy host, systemd-networkd can start without its configuration, and then leaves
+/// the network card alone until it reloads the configuration (seen with systemd 257). Otherwise, a reload changes nothing.
 fn wait_for_network(script: &mut String, machine: &Machine) {
     let hostname = shell_quote(&machine.hostname);
     let address = shell_quote(&machine.address.to_string());
@@ -97,9 +102,14 @@ fn wait_for_network(script: &mut String, machine: &Machine) {
     let _ = write!(
         script,
         r#"has_address() {{ ip -oneline address show to {address} | grep -q .; }}
-deadline=$((SECONDS + {WAIT_SECONDS}))
+deadline=$((SECONDS + {WAIT_SECONDS})) reload=$((SECONDS + {NETWORK_RELOAD_SECONDS}))
 until [ "$(cat /proc/sys/kernel/hostname)" = {hostname} ] && has_address; do
   ((SECONDS < deadline)) || fail "wrong host name or address after {WAIT_SECONDS} s: found host name $(cat /proc/sys/kernel/hostname), expected" {hostname} "with address" {address}
+  if ((SECONDS >= reload)); then
+    echo 'seedbed: the machine has no name or address yet, reloading the configuration of its network'
+    networkctl reload || true
+    reload=$((SECONDS + {NETWORK_RELOAD_SECONDS}))
+  fi
   sleep 0.3
 done
 "#

@@ -4,7 +4,13 @@ home=/var/lib/seedbed/upgrades/$upgrade
 fail() { echo "seedbed: $*" >&2; exit 1; }
 # Earlier attempts may still be running.
 for unit in $stop; do systemctl stop "seedbed-$unit.service" 2>/dev/null || true; done
-if [ -e /etc/kubernetes/admin.conf ]; then
+# The address of the API server on this machine. The kubeconfigs of the administrator and the kubelet contain the address that all control
+# planes share, where another one may answer.
+local_server=$(sed -n 's/^ *server: //p' /etc/kubernetes/controller-manager.conf 2>/dev/null) || true
+if [ -n "$local_server" ] && [ -e /etc/kubernetes/admin.conf ]; then
+  export KUBECONFIG=$work/admin.conf
+  sed "s|^\( *server: \).*|\1$local_server|" /etc/kubernetes/admin.conf >"$KUBECONFIG"
+elif [ -e /etc/kubernetes/admin.conf ]; then
   export KUBECONFIG=/etc/kubernetes/admin.conf
 else
   export KUBECONFIG=/etc/kubernetes/kubelet.conf
@@ -145,7 +151,10 @@ wait_for_mirror_pods() {
 # api_server_has_version VERSION: checks the port first, because starting kubectl would slow down the start of the API server.
 api_server_has_version() { is_listening "$(listen_pattern)" && kubectl get --raw=/version --request-timeout 20s | tr -d ' \n' | grep -q "\"gitVersion\":\"$1\""; }
 api_server_is_ready() { api_server_has_version "$1" && kubectl get --raw=/readyz --request-timeout 20s >/dev/null; }
-api_server_serves_kubelet() { api_server_has_version "$1" && kubectl --kubeconfig /etc/kubernetes/kubelet.conf get node "$(hostname)" --request-timeout 20s >/dev/null; }
+api_server_serves_kubelet() {
+  api_server_has_version "$1" &&
+    kubectl --kubeconfig /etc/kubernetes/kubelet.conf ${local_server:+--server "$local_server"} get node "$(hostname)" --request-timeout 20s >/dev/null
+}
 # start_controllers DIRECTORY VERSION: starts kube-controller-manager and kube-scheduler with the manifests from the directory, after an API
 # server of this version started, and waits until the mirror pods match. The components start while the API server becomes ready.
 start_controllers() {

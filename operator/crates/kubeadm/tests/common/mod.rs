@@ -19,7 +19,7 @@ pub fn cluster() -> ClusterInput {
     ClusterInput {
         name: "demo".into(),
         kubernetes_version: "v1.35.4".into(),
-        endpoint: Endpoint { host: "192.168.100.10".into(), port: 6443 },
+        endpoint: Endpoint { host: "192.168.100.2".into(), port: 6443 },
         pod_cidr: "10.244.0.0/16".parse().unwrap(),
         service_cidr: "10.96.0.0/16".parse().unwrap(),
         dns_domain: "cluster.local".into(),
@@ -55,6 +55,7 @@ pub fn machine(hostname: &str, last: u8) -> Machine {
     Machine {
         hostname: hostname.into(),
         address: [192, 168, 100, last].into(),
+        virtual_ip: None,
         files: vec![],
         network: vec![],
         containerd: Containerd::default(),
@@ -73,6 +74,7 @@ pub fn join(timing: TimingProfile) -> JoinInput {
             taints: None,
             shares_kernel: false,
         },
+        is_control_plane: false,
         endpoint: cluster().endpoint,
         ca_pem: CA.into(),
         bootstrap_token: token(),
@@ -84,7 +86,7 @@ pub fn join(timing: TimingProfile) -> JoinInput {
 
 pub fn network() -> BridgeNetwork {
     let nodes = "192.168.100.0/24".parse().unwrap();
-    BridgeNetwork::new(cluster().pod_cidr, nodes, 24, 10..=13).unwrap()
+    BridgeNetwork::new(cluster().pod_cidr, cluster().service_cidr, nodes, 24, 10..=13).unwrap()
 }
 
 pub fn strategic(target: KubeadmDocument, patch: &str) -> KubeadmPatch {

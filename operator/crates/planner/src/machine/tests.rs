@@ -1,16 +1,27 @@
+mod power;
+
 use super::*;
 use crate::decision::Wait;
+
+fn domain(power: Power) -> Domain {
+    Domain { power, connected: true, foreign_owner: None }
+}
 
 fn new_machine(role: MachineRole) -> MachineObservation {
     MachineObservation {
         role,
         paused: false,
+        desired_power: DesiredPowerState::Running,
+        desired_connection: NetworkConnection::Connected,
+        restart: None,
+        shutdown: Shutdown::NotStarted,
         capacity: Observed::Known(Ok(())),
         release: Observed::Known(Ok(())),
         network: Network::Up,
         address: None,
         reserved: Observed::Known(false),
         root_volume: Observed::Known(false),
+        extra_volumes: Observed::Known(false),
         cidata_volume: Observed::Known(false),
         domain: Observed::Known(None),
         agent: Observed::Known(false),
@@ -18,6 +29,7 @@ fn new_machine(role: MachineRole) -> MachineObservation {
         job: Observed::Known(Job::NotStarted),
         retry_due: true,
         keys: true,
+        joins: role == MachineRole::Worker,
         accepts_joins: Observed::Known(false),
         join_after: JoinAfter::ApiServer,
         control_plane: Observed::Known(ControlPlane::Starting),
@@ -35,12 +47,13 @@ fn execute(effect: Effect, observed: &mut MachineObservation) {
         Effect::Allocate => observed.address = Some(Ipv4Addr::new(10, 64, 0, 10)),
         Effect::ReserveAddress => observed.reserved = Observed::Known(true),
         Effect::CreateRootVolume => observed.root_volume = Observed::Known(true),
+        Effect::CreateExtraVolumes => observed.extra_volumes = Observed::Known(true),
         Effect::CreateCidata => observed.cidata_volume = Observed::Known(true),
         Effect::DefineDomain => {
-            observed.domain = Observed::Known(Some(Domain { power: Power::Off, foreign_owner: None }));
+            observed.domain = Observed::Known(Some(domain(Power::Off)));
         }
         Effect::StartDomain => {
-            observed.domain = Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None }));
+            observed.domain = Observed::Known(Some(domain(Power::Running)));
             observed.agent = Observed::Known(true);
             observed.accepts_joins = Observed::Known(true);
         }
@@ -91,6 +104,7 @@ fn machine_is_created_in_order() {
         Effect::Allocate,
         Effect::CreateCidata,
         Effect::CreateRootVolume,
+        Effect::CreateExtraVolumes,
         Effect::ReserveAddress,
         Effect::DefineDomain,
         Effect::StartDomain,
@@ -109,7 +123,8 @@ fn address_and_volumes_do_not_wait_for_network() {
     observed.network = Network::NoCidr;
     assert_eq!(run(&mut observed), []);
     observed.network = Network::Down;
-    assert_eq!(run(&mut observed), [Effect::Allocate, Effect::CreateCidata, Effect::CreateRootVolume]);
+    let volumes = [Effect::CreateCidata, Effect::CreateRootVolume, Effect::CreateExtraVolumes];
+    assert_eq!(run(&mut observed), [&[Effect::Allocate][..], &volumes].concat());
     // The network was created with the machine's reservation.
     observed.network = Network::Up;
     observed.reserved = Observed::Known(true);
@@ -150,7 +165,8 @@ fn failed_observation_causes_no_effect() {
 
 #[test]
 fn foreign_domain_is_left_alone() {
-    let foreign_domain = Domain { power: Power::Off, foreign_owner: Some("no owner in its metadata".into()) };
+    let foreign_owner = Some("no owner in its metadata".into());
+    let foreign_domain = Domain { foreign_owner, ..domain(Power::Off) };
     let mut observed = new_machine(MachineRole::Worker);
     observed.domain = Observed::Known(Some(foreign_domain.clone()));
     assert!(matches!(
@@ -167,14 +183,14 @@ fn foreign_domain_is_left_alone() {
 fn stopped_machine_is_started_and_not_recreated() {
     let mut observed = new_machine(MachineRole::ControlPlane);
     run(&mut observed);
-    observed.domain = Observed::Known(Some(Domain { power: Power::Off, foreign_owner: None }));
+    observed.domain = Observed::Known(Some(domain(Power::Off)));
     assert_eq!(run(&mut observed), [Effect::StartDomain]);
 }
 
 #[test]
 fn worker_waits_for_control_plane() {
     let mut observed = new_machine(MachineRole::Worker);
-    observed.domain = Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None }));
+    observed.domain = Observed::Known(Some(domain(Power::Running)));
     observed.agent = Observed::Known(true);
     assert!(matches!(decide(&observed), Decision::Wait(Wait { reason: Reason::WaitingForControlPlane, .. })));
 }
@@ -199,7 +215,7 @@ fn worker_joins_relaxed_cluster_after_control_plane_start() {
         (no_network, Observed::Known(ControlPlane::NodeNotReady), None),
     ] {
         let mut observed = new_machine(MachineRole::Worker);
-        observed.domain = Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None }));
+        observed.domain = Observed::Known(Some(domain(Power::Running)));
         observed.agent = Observed::Known(true);
         observed.accepts_joins = Observed::Known(true);
         observed.join_after = join_after;
@@ -221,7 +237,7 @@ fn worker_joins_relaxed_cluster_after_control_plane_start() {
 #[test]
 fn worker_with_replaced_version_does_not_join() {
     let mut observed = new_machine(MachineRole::Worker);
-    observed.domain = Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None }));
+    observed.domain = Observed::Known(Some(domain(Power::Running)));
     observed.agent = Observed::Known(true);
     observed.accepts_joins = Observed::Known(true);
     observed.replacement_version = Some("v1.36.3".to_owned());
@@ -236,7 +252,7 @@ fn worker_with_replaced_version_does_not_join() {
 #[test]
 fn running_join_gets_new_token_after_control_plane_recreation() {
     let mut observed = new_machine(MachineRole::Worker);
-    observed.domain = Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None }));
+    observed.domain = Observed::Known(Some(domain(Power::Running)));
     observed.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Started, number: 1 });
     observed.job = Observed::Known(Job::Running);
     for (join_token_missing, expected) in [
@@ -260,7 +276,7 @@ fn running_join_gets_new_token_after_control_plane_recreation() {
 #[test]
 fn worker_without_node_joins_again() {
     let mut observed = new_machine(MachineRole::Worker);
-    observed.domain = Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None }));
+    observed.domain = Observed::Known(Some(domain(Power::Running)));
     observed.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Succeeded, number: 1 });
     observed.had_node = true;
     match decide(&observed) {
@@ -281,7 +297,7 @@ fn worker_without_node_joins_again() {
 #[test]
 fn worker_gets_new_attempts_after_its_node_was_deleted() {
     let mut observed = new_machine(MachineRole::Worker);
-    observed.domain = Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None }));
+    observed.domain = Observed::Known(Some(domain(Power::Running)));
     observed.agent = Observed::Known(true);
     observed.accepts_joins = Observed::Known(true);
     for (had_node, failed, next) in [
@@ -305,7 +321,7 @@ fn worker_gets_new_attempts_after_its_node_was_deleted() {
 #[test]
 fn bootstrap_phase_of_later_operator_is_left_alone() {
     let mut observed = new_machine(MachineRole::Worker);
-    observed.domain = Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None }));
+    observed.domain = Observed::Known(Some(domain(Power::Running)));
     let phase = BootstrapPhase::Other(seedbed_crds::UnknownValue::new("Later").unwrap());
     observed.attempt = Some(BootstrapAttempt { phase, number: 1 });
     assert!(matches!(
@@ -318,7 +334,7 @@ fn bootstrap_phase_of_later_operator_is_left_alone() {
 fn stopped_or_crashed_guest_is_started() {
     let mut observed = new_machine(MachineRole::Worker);
     for power in [Power::Off, Power::Crashed] {
-        observed.domain = Observed::Known(Some(Domain { power, foreign_owner: None }));
+        observed.domain = Observed::Known(Some(domain(power)));
         assert_eq!(decide(&observed), Decision::Run(Effect::StartDomain));
     }
 }
@@ -350,10 +366,12 @@ fn deleted_machine() -> MachineDeletion {
         paused: false,
         cluster_deleting: false,
         retain: false,
+        has_outage: false,
         node: Observed::Known(None),
         node_blocked: None,
         may_be_node: true,
         drain: Observed::Known(Drain { remaining: 0, blocked: None }),
+        etcd: Observed::Known(Membership::None),
         drain_overdue: false,
         domain: Observed::Known(None),
         volumes: Observed::Known(0),
@@ -371,7 +389,7 @@ fn running_machine() -> MachineDeletion {
             cordoned: false,
         })),
         drain: Observed::Known(Drain { remaining: 2, blocked: None }),
-        domain: Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None })),
+        domain: Observed::Known(Some(domain(Power::Running))),
         volumes: Observed::Known(2),
         reserved: Observed::Known(true),
         allocated: true,
@@ -394,9 +412,10 @@ fn run_deletion(observed: &mut MachineDeletion) -> Vec<Effect> {
             Effect::Evict => {
                 observed.drain = Observed::Known(Drain { remaining: 0, blocked: None });
             }
+            Effect::RemoveEtcdMember => observed.etcd = Observed::Known(Membership::None),
             Effect::DeleteNode => observed.node = Observed::Known(None),
             Effect::PowerOff => {
-                observed.domain = Observed::Known(Some(Domain { power: Power::Off, foreign_owner: None }));
+                observed.domain = Observed::Known(Some(domain(Power::Off)));
             }
             Effect::Disown => {
                 if let Observed::Known(Some(domain)) = &mut observed.domain {
@@ -433,6 +452,30 @@ fn worker_is_drained_before_its_machine_is_deleted() {
 fn machine_of_deleted_cluster_is_not_drained() {
     let mut observed = MachineDeletion { cluster_deleting: true, ..running_machine() };
     assert_eq!(run_deletion(&mut observed)[0], Effect::PowerOff);
+}
+
+#[test]
+fn control_plane_leaves_etcd_after_its_drain_and_before_it_is_switched_off() {
+    let mut observed = MachineDeletion { etcd: Observed::Known(Membership::Removable), ..running_machine() };
+    let expected =
+        [Effect::Cordon, Effect::Evict, Effect::RemoveEtcdMember, Effect::DeleteNode, Effect::PowerOff];
+    assert_eq!(run_deletion(&mut observed)[..5], expected);
+}
+
+#[test]
+fn control_plane_stays_while_etcd_needs_it_or_does_not_respond() {
+    for etcd in
+        [Observed::Known(Membership::Needed("no quorum".into())), Observed::Unknown("no answer".into())]
+    {
+        let observed = MachineDeletion { etcd, ..deleted_machine() };
+        let Decision::Wait(wait) = decide_deletion(&observed) else { panic!("does not wait") };
+        assert_eq!(wait.reason, Reason::EtcdUnavailable);
+        // After a power cut, etcd waits for this machine.
+        let off = MachineDeletion { domain: Observed::Known(Some(domain(Power::Off))), ..observed.clone() };
+        assert_eq!(decide_deletion(&off), Decision::Run(Effect::StartDomain));
+        let observed = MachineDeletion { cluster_deleting: true, ..observed };
+        assert_eq!(decide_deletion(&observed), Decision::Run(Effect::RemoveFinalizer));
+    }
 }
 
 #[test]

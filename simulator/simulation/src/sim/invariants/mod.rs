@@ -68,6 +68,8 @@ struct State {
     upgrade_tokens: BTreeSet<String>,
     /// Domains whose disks an upgrade has recorded to be reverted.
     reverted_domains: BTreeSet<String>,
+    /// When a user last ended an outage or changed the restart of a machine, by its UID.
+    ended_outages: BTreeMap<String, Duration>,
     /// The violation if the current call succeeds.
     violation_if_ok: Option<String>,
     /// True if the clock of an operator instance was changed, so that its timeouts cannot be checked.
@@ -266,8 +268,12 @@ impl InvariantChecker {
         let now = self.env.now();
         self.env.api().with(|seed| {
             let seed = Objects(seed);
-            let limit =
-                |machine: &Value| (!self.lock().clocks_differ).then(|| drain::timeout(&seed, machine));
+            let elapsed = self.env.elapsed();
+            let limit = |machine: &Value| {
+                let state = self.lock();
+                let is_known = !state.clocks_differ && !state.may_be_down(machine, elapsed);
+                is_known.then(|| drain::timeout(&seed, machine))
+            };
             api.with(|child| drain::drain_violation(call, &seed, &Objects(child), now, limit))
         })
     }
@@ -337,6 +343,11 @@ impl InvariantChecker {
             }
             // The domain is stopped before its disk is reverted.
             "destroy_domain" if reverts => None,
+            "destroy_domain"
+                if objects.by_uid("DevMachine", machine).is_some_and(|m| state.may_be_down(m, now)) =>
+            {
+                None
+            }
             "destroy_domain" | "undefine_domain" => {
                 if stays("DevMachine", machine) {
                     return Some("removes the domain of a machine that is not being deleted".to_owned());
@@ -378,7 +389,10 @@ impl InvariantChecker {
             }
             "start_domain" | "define_domain" | "create_volume" | "reserve_address" => {
                 let found = objects.by_uid("DevMachine", machine)?;
-                (is_being_deleted(found) && !recently(machine))
+                // etcd can need a control plane until its deletion.
+                let is_needed =
+                    call.verb == "start_domain" && path(found, &["spec", "role"]) == Some("ControlPlane");
+                (is_being_deleted(found) && !is_needed && !recently(machine))
                     .then(|| "creates a resource for a machine that is being deleted".to_owned())
             }
             _ => None,
@@ -399,6 +413,13 @@ fn is_initialized(cluster: &Value) -> bool {
 }
 
 impl State {
+    /// Returns true if the operator may stop the machine, or delete its node without a drain, because a user wants an
+    /// outage or did so recently.
+    fn may_be_down(&self, machine: &Value, now: Duration) -> bool {
+        let ended = self.ended_outages.get(uid(machine));
+        has_outage(machine) || ended.is_some_and(|at| now.saturating_sub(*at) < GRACE_PERIOD)
+    }
+
     /// Returns true if a late call created something with this name so recently that the operator may not know it.
     fn is_unnoticed(&self, name: &str, now: Duration) -> bool {
         self.created_late.get(name).is_some_and(|at| now.saturating_sub(*at) < GRACE_PERIOD)
@@ -436,12 +457,23 @@ impl State {
                 if let Some(token) = path(object, &["status", "bootstrap", "token"]) {
                     self.machine_tokens.insert(id.clone(), token.to_owned());
                 }
+                if before.is_some_and(has_outage) {
+                    self.ended_outages.insert(id.clone(), now);
+                }
                 // A deletion with `--cascade=orphan` removes the reference to the owner.
                 self.machines.entry(id).or_insert(cluster);
             }
             _ => {}
         }
     }
+}
+
+/// Returns true if a user halted, suspended, isolated or restarts the machine.
+fn has_outage(machine: &Value) -> bool {
+    let spec = &machine["spec"];
+    ["Halted", "Suspended"].iter().any(|state| spec["powerState"] == *state)
+        || spec["network"] == "Isolated"
+        || !machine["metadata"]["annotations"]["seedbed.dev/restart"].is_null()
 }
 
 fn check_event(
@@ -608,9 +640,17 @@ fn deletion_violation(
     if path(machine, &["spec", "role"]) == Some("ControlPlane") {
         // A change before the initialization asks for another control plane, and its deletion can arrive afterwards.
         let is_requested = is_recent(state.control_plane_changed.get(uid(cluster)));
-        return (state.initialized.contains(uid(cluster)) && !is_requested).then(|| {
+        let is_another = |other: &&Value| {
+            path(other, &["spec", "role"]) == Some("ControlPlane")
+                && owner(other, "DevCluster").as_deref() == Some(uid(cluster))
+                && uid(other) != uid(machine)
+                && !is_being_deleted(other)
+        };
+        let others = objects.all("DevMachine").filter(is_another).count() as u64;
+        let is_surplus = others > 0 && Some(others) >= cluster["spec"]["controlPlane"]["replicas"].as_u64();
+        return (state.initialized.contains(uid(cluster)) && !is_requested && !is_surplus).then(|| {
             format!(
-                "deletes the control plane of an initialized cluster: found {name}, whose version and spec.controlPlane did not change shortly before the initialization"
+                "deletes the control plane of an initialized cluster: found {name} and {others} others, which are not more than spec.controlPlane.replicas, and no change of the spec shortly before the initialization"
             )
         });
     }

@@ -8,6 +8,9 @@ use crate::DomainSpec;
 /// Process 1 of a container machine: a script in the guest image that prepares the container and then
 /// executes systemd.
 const INIT: &str = "/usr/lib/seedbed/container-init";
+/// Process 1 of a container machine with extra disks, which executes [`INIT`]. It is not in the guest image, so that
+/// images of earlier versions can have extra disks.
+const INIT_WITH_DISKS: &str = include_str!("../container-disks.sh");
 /// Directory in a container machine with the host's raw images, read-only.
 pub(crate) const IMAGES_DIR: &str = "/var/lib/seedbed/images";
 /// Environment variable that passes the number of processors to [`INIT`].
@@ -24,6 +27,42 @@ pub(crate) struct ContainerSources<'a> {
     pub images: &'a str,
     /// Environment variables of process 1.
     pub environment: &'a [(String, String)],
+    /// The extra disks.
+    pub disks: &'a [ContainerDisk],
+}
+
+/// An extra disk of a container machine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ContainerDisk {
+    /// Raw file on the host.
+    pub file: String,
+    /// Device in the guest, such as `vdc`.
+    pub device: String,
+    /// Identifies the disk in the guest, as for a virtual machine.
+    pub serial: String,
+}
+
+/// Renders a disk. libvirt creates a loop device at each start of the domain, and the kernel removes it when the
+/// domain is off.
+fn disk(disk: &ContainerDisk) -> Element {
+    Element::new("disk")
+        .attribute("type", "file")
+        .attribute("device", "disk")
+        .child(Element::new("driver").attribute("name", "loop").attribute("type", "raw"))
+        .child(Element::new("source").attribute("file", &disk.file))
+        .child(Element::new("target").attribute("dev", &disk.device).attribute("bus", "virtio"))
+        .child(Element::new("serial").text(&disk.serial))
+}
+
+/// Renders the program that is process 1, with its arguments.
+fn init(disks: &[ContainerDisk]) -> Vec<Element> {
+    if disks.is_empty() {
+        return vec![Element::new("init").text(INIT)];
+    }
+    let disks = disks.iter().map(|disk| format!("{}={}", disk.device, disk.serial));
+    let arguments = ["-c", INIT_WITH_DISKS, "container-disks"].map(str::to_owned).into_iter().chain(disks);
+    let arguments = arguments.map(|argument| Element::new("initarg").text(argument));
+    [Element::new("init").text("/bin/sh")].into_iter().chain(arguments).collect()
 }
 
 /// Renders the definition of a container machine.
@@ -33,7 +72,7 @@ pub(crate) fn render_container(spec: &DomainSpec, sources: ContainerSources<'_>)
     let cpus = (CPUS.to_owned(), spec.cpus.to_string());
     let os = Element::new("os")
         .child(Element::new("type").attribute("arch", "x86_64").text("exe"))
-        .child(Element::new("init").text(INIT))
+        .children(init(sources.disks))
         .children(sources.environment.iter().chain([&cpus]).map(environment));
     let tuning = Element::new("cputune")
         .child(Element::new("period").text(CPU_PERIOD))
@@ -58,6 +97,7 @@ pub(crate) fn render_container(spec: &DomainSpec, sources: ContainerSources<'_>)
     };
     let devices = Element::new("devices")
         .children([root, images])
+        .children(sources.disks.iter().map(disk))
         .children(spec.nics.iter().map(nic))
         // The guest agent uses the second console.
         .children([console(0), console(1)]);
@@ -76,4 +116,68 @@ pub(crate) fn render_container(spec: &DomainSpec, sources: ContainerSources<'_>)
         .child(Element::new("on_crash").text("restart"))
         .child(devices)
         .render()
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::libvirt::xml::parse_domain;
+    use crate::{Boot, DomainType, Owner};
+
+    fn render(disks: &[ContainerDisk]) -> String {
+        let owner = Owner {
+            seed_uid: None,
+            namespace: "default".to_owned(),
+            cluster: "demo".to_owned(),
+            cluster_uid: "c".to_owned(),
+            machine: None,
+            machine_uid: None,
+        };
+        let spec = DomainSpec {
+            name: "default.demo-w-0".to_owned(),
+            uuid: Uuid::from_u128(7),
+            owner,
+            spec_hash: "abc".to_owned(),
+            cpus: 2,
+            memory_bytes: 1 << 30,
+            domain_type: DomainType::Lxc,
+            boot: Boot::Disk,
+            disks: Vec::new(),
+            nics: Vec::new(),
+        };
+        let sources =
+            ContainerSources { root: "/pool/root", images: "/pool/shared", environment: &[], disks };
+        render_container(&spec, sources).unwrap()
+    }
+
+    #[test]
+    fn extra_disks_are_loop_devices_with_links() {
+        let disk = ContainerDisk {
+            file: "/pool/extra".to_owned(),
+            device: "vdc".to_owned(),
+            serial: "data".to_owned(),
+        };
+        let xml = render(&[disk]);
+        let root = Element::parse(&xml).unwrap();
+        let os = root.get("os").unwrap();
+        assert_eq!(os.get("init").unwrap().text, "/bin/sh");
+        let arguments: Vec<_> = os.all("initarg").map(|argument| argument.text.as_str()).collect();
+        assert_eq!(arguments, ["-c", INIT_WITH_DISKS, "container-disks", "vdc=data"]);
+        assert!(INIT_WITH_DISKS.trim_end().ends_with(&format!("exec {INIT}")));
+        let found = parse_domain(&xml).unwrap();
+        assert_eq!(found.root_file.as_deref(), Some("/pool/root"));
+        let disks: Vec<_> =
+            found.disks.iter().map(|disk| (disk.target.as_str(), disk.file.as_deref())).collect();
+        assert_eq!(disks, [("vdc", Some("/pool/extra"))]);
+    }
+
+    #[test]
+    fn machine_without_extra_disks_starts_the_images_init() {
+        let root = Element::parse(&render(&[])).unwrap();
+        let os = root.get("os").unwrap();
+        assert_eq!(os.get("init").unwrap().text, INIT);
+        assert_eq!(os.all("initarg").count(), 0);
+    }
 }

@@ -27,6 +27,7 @@ pub(crate) struct DomainXml {
     pub memory_bytes: u64,
     pub cpus: u32,
     pub disks: Vec<DiskXml>,
+    pub nics: Vec<NicXml>,
     /// File on the host with a container's root file system.
     pub root_file: Option<String>,
     /// Serial and volume of each disk that is attached to a running container machine.
@@ -44,8 +45,26 @@ pub(crate) struct DiskXml {
     pub volume: Option<String>,
     /// Path on the host, if the disk refers to a file.
     pub file: Option<String>,
-    /// Serial; disks of Seedbed's own definitions have none.
+    /// Serial; the root disk and the cloud-init volume have none.
     pub serial: Option<String>,
+    /// Whether the guest can only read the disk.
+    pub read_only: bool,
+}
+
+impl DiskXml {
+    /// Returns true if Seedbed attached the disk to the running domain. Such disks are read-only, and extra disks of
+    /// the definition are not.
+    pub fn is_hotplugged(&self) -> bool {
+        self.read_only && self.serial.is_some()
+    }
+}
+
+/// A network card in the XML of a domain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NicXml {
+    pub mac: String,
+    /// Whether the host connects the card to its network.
+    pub link_up: bool,
 }
 
 /// The libvirt driver of a connection.
@@ -180,7 +199,7 @@ fn disk(disk: &DiskSpec, letter: char, pool: &str) -> Element {
         .attribute("name", "qemu")
         .attribute("type", format_name(disk.format))
         .attribute("cache", "writeback");
-    if disk.format == VolumeFormat::Qcow2 && !disk.read_only {
+    if !disk.read_only {
         driver = driver.attribute("discard", "unmap");
     }
     Element::new("disk")
@@ -190,6 +209,7 @@ fn disk(disk: &DiskSpec, letter: char, pool: &str) -> Element {
         .child(Element::new("source").attribute("pool", pool).attribute("volume", &disk.volume))
         .child(Element::new("target").attribute("dev", format!("vd{letter}")).attribute("bus", "virtio"))
         .children(disk.read_only.then(|| Element::new("readonly")))
+        .children(disk.serial.as_ref().map(|serial| Element::new("serial").text(serial)))
 }
 
 /// Renders the read-only disk that is attached as `vd<letter>`. Detaching it needs the same XML.
@@ -203,8 +223,9 @@ pub(crate) fn render_hotplug_disk(
         format: attached.format,
         // QEMU's image lock allows several domains to share an image only if all of them are readers.
         read_only: true,
+        serial: Some(attached.serial.clone()),
     };
-    disk(&spec, letter, pool).child(Element::new("serial").text(&attached.serial)).render()
+    disk(&spec, letter, pool).render()
 }
 
 /// Renders a snapshot of the first disk, whose overlay is the given file on the host. Excludes the other
@@ -250,6 +271,12 @@ pub(super) fn nic(nic: &NicSpec) -> Element {
         .child(Element::new("model").attribute("type", "virtio"))
 }
 
+/// Renders a network card of a running domain, connected or not.
+pub(crate) fn render_nic(spec: &NicSpec, connected: bool) -> Result<String, XmlError> {
+    let state = if connected { "up" } else { "down" };
+    nic(spec).child(Element::new("link").attribute("state", state)).render()
+}
+
 /// Parses the XML of any domain, including those that Seedbed did not define.
 pub(crate) fn parse_domain(xml: &str) -> Result<DomainXml, XmlError> {
     let root = Element::parse(xml)?;
@@ -262,6 +289,7 @@ pub(crate) fn parse_domain(xml: &str) -> Result<DomainXml, XmlError> {
         memory_bytes: memory(&root)?,
         cpus: parsed(&root, "vcpu")?,
         disks: disks(&root),
+        nics: nics(&root),
         root_file: root_file(&root),
         hotplugged_disks: listed_disks(&root),
         free_ports: free_ports(&root),
@@ -276,10 +304,20 @@ fn disks(root: &Element) -> Vec<DiskXml> {
             volume: source("volume"),
             file: source("file"),
             serial: disk.get("serial").map(|serial| serial.text.trim().to_owned()),
+            read_only: disk.get("readonly").is_some(),
         })
     };
     let devices = root.get("devices").into_iter();
     devices.flat_map(|devices| devices.all("disk")).filter_map(disk).collect()
+}
+
+fn nics(root: &Element) -> Vec<NicXml> {
+    let nic = |nic: &Element| {
+        let link = nic.get("link").and_then(|link| link.value("state"));
+        Some(NicXml { mac: nic.get("mac")?.value("address")?.to_owned(), link_up: link != Some("down") })
+    };
+    let devices = root.get("devices").into_iter();
+    devices.flat_map(|devices| devices.all("interface")).filter_map(nic).collect()
 }
 
 fn root_file(root: &Element) -> Option<String> {
@@ -349,6 +387,14 @@ fn agent_connected(root: &Element) -> Option<bool> {
 mod tests {
     use super::*;
 
+    fn disk_spec(volume: &str, format: VolumeFormat, serial: Option<&str>) -> DiskSpec {
+        DiskSpec { volume: volume.to_owned(), format, read_only: false, serial: serial.map(str::to_owned) }
+    }
+
+    fn disk_xml(target: &str) -> DiskXml {
+        DiskXml { target: target.to_owned(), volume: None, file: None, serial: None, read_only: false }
+    }
+
     fn spec() -> DomainSpec {
         DomainSpec {
             name: "default.demo-cp-0".to_owned(),
@@ -371,8 +417,9 @@ mod tests {
                 arguments: "root=/dev/vda a='<b>'".to_owned(),
             },
             disks: vec![
-                DiskSpec { volume: "disk".to_owned(), format: VolumeFormat::Qcow2, read_only: false },
-                DiskSpec { volume: "seed".to_owned(), format: VolumeFormat::Raw, read_only: true },
+                disk_spec("disk", VolumeFormat::Qcow2, None),
+                DiskSpec { read_only: true, ..disk_spec("seed", VolumeFormat::Raw, None) },
+                disk_spec("extra", VolumeFormat::Raw, Some("data")),
             ],
             nics: vec![NicSpec { network: "default.demo".to_owned(), mac: "52:54:00:00:00:01".to_owned() }],
         }
@@ -402,14 +449,15 @@ mod tests {
                 agent_connected: None,
                 memory_bytes: 3 << 30,
                 cpus: 2,
-                disks: [("vda", "disk"), ("vdb", "seed")]
-                    .map(|(target, volume)| DiskXml {
-                        target: target.to_owned(),
+                disks: [("vda", "disk", None), ("vdb", "seed", None), ("vdc", "extra", Some("data"))]
+                    .map(|(target, volume, serial)| DiskXml {
                         volume: Some(volume.to_owned()),
-                        file: None,
-                        serial: None,
+                        serial: serial.map(str::to_owned),
+                        read_only: volume == "seed",
+                        ..disk_xml(target)
                     })
                     .to_vec(),
+                nics: vec![NicXml { mac: "52:54:00:00:00:01".to_owned(), link_up: true }],
                 root_file: None,
                 hotplugged_disks: Vec::new(),
                 free_ports: 0,
@@ -451,7 +499,8 @@ mod tests {
                 )
             })
             .collect();
-        assert_eq!(disks, [("vda", "images", "disk", false), ("vdb", "images", "seed", true)]);
+        let expected = [("vda", "disk", false), ("vdb", "seed", true), ("vdc", "extra", false)];
+        assert_eq!(disks, expected.map(|(device, volume, ro)| (device, "images", volume, ro)));
     }
 
     #[test]
@@ -468,19 +517,39 @@ mod tests {
             Uuid::nil()
         );
         let found = DiskXml {
-            target: "vdc".to_owned(),
             volume: Some("upgrade".to_owned()),
-            file: None,
             serial: Some("a-serial".to_owned()),
+            read_only: true,
+            ..disk_xml("vdc")
         };
+        assert!(found.is_hotplugged());
         assert_eq!(parse_domain(&domain).unwrap().disks, [found]);
     }
 
     #[test]
+    fn extra_disk_is_not_hotplugged() {
+        let xml = disk(&disk_spec("extra", VolumeFormat::Raw, Some("data")), 'c', "images").render().unwrap();
+        assert!(xml.contains("<serial>data</serial>") && !xml.contains("readonly"), "{xml}");
+        let extra = DiskXml { serial: Some("data".to_owned()), ..disk_xml("vdc") };
+        assert!(!extra.is_hotplugged());
+    }
+
+    #[test]
+    fn link_state_is_parsed() {
+        let found = |connected| {
+            let xml = render_nic(&spec().nics[0], connected).unwrap();
+            let domain = format!(
+                "<domain><uuid>{}</uuid><memory>1</memory><vcpu>1</vcpu><devices>{xml}</devices></domain>",
+                Uuid::nil()
+            );
+            parse_domain(&domain).unwrap().nics[0].link_up
+        };
+        assert!(found(true) && !found(false));
+    }
+
+    #[test]
     fn snapshot_covers_only_the_first_disk() {
-        let disk =
-            |target: &str| DiskXml { target: target.to_owned(), volume: None, file: None, serial: None };
-        let xml = render_snapshot("name", "/pool/a&b", &[disk("vda"), disk("vdb")]).unwrap();
+        let xml = render_snapshot("name", "/pool/a&b", &[disk_xml("vda"), disk_xml("vdb")]).unwrap();
         assert_eq!(
             xml,
             "<domainsnapshot><name>name</name><disks>\
@@ -504,10 +573,8 @@ mod tests {
 
     #[test]
     fn next_disk_letter_is_unused() {
-        let disk =
-            |target: &str| DiskXml { target: target.to_owned(), volume: None, file: None, serial: None };
-        assert_eq!(next_disk_letter(&[disk("vdb"), disk("vda"), disk("sdc")]), Some('c'));
-        let all: Vec<_> = ('a'..='z').map(|letter| disk(&format!("vd{letter}"))).collect();
+        assert_eq!(next_disk_letter(&[disk_xml("vdb"), disk_xml("vda"), disk_xml("sdc")]), Some('c'));
+        let all: Vec<_> = ('a'..='z').map(|letter| disk_xml(&format!("vd{letter}"))).collect();
         assert_eq!(next_disk_letter(&all), None);
     }
 

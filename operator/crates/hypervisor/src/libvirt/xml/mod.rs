@@ -8,10 +8,10 @@ mod network;
 mod pool;
 mod volume;
 
-pub(crate) use container::{ContainerSources, IMAGES_DIR, render_container};
+pub(crate) use container::{ContainerDisk, ContainerSources, IMAGES_DIR, render_container};
 pub(crate) use domain::{
     BootPaths, DiskXml, DomainXml, Driver, PoolVolumes, next_disk_letter, parse_domain, render_domain,
-    render_hotplug_disk, render_snapshot, snapshot_domain_xml,
+    render_hotplug_disk, render_nic, render_snapshot, snapshot_domain_xml,
 };
 pub(crate) use element::XmlError;
 pub(crate) use metadata::{ATTACHED_NAMESPACE, NAMESPACE, parse_disk_list, parse_metadata, render_disk_list};

@@ -6,7 +6,7 @@ use ipnet::Ipv4Net;
 
 use super::element::{Element, XmlError};
 use super::metadata::{metadata, owner_of};
-use crate::{NetworkSpec, Owner, Reservation};
+use crate::{NetworkSpec, Owner, Reservation, WildcardDomain};
 
 /// The parsed XML of a network.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +20,9 @@ pub(crate) struct NetworkXml {
 /// Hostname of the reservation for the host's own address. The reservation has no MAC address, so that it is
 /// not mistaken for that of a machine.
 const GATEWAY_NAME: &str = "host";
+
+/// Namespace of the element with options for dnsmasq; see <https://libvirt.org/formatnetwork.html#network-namespaces>.
+const DNSMASQ_NAMESPACE: &str = "http://libvirt.org/schemas/network/dnsmasq/1.0";
 
 /// Renders the definition of a network. It has no DHCP range, so that dnsmasq assigns addresses only to
 /// network cards with a reservation.
@@ -54,7 +57,19 @@ pub(crate) fn render_network(spec: &NetworkSpec) -> Result<String, XmlError> {
                 .attribute("prefix", spec.cidr.prefix_len())
                 .child(dhcp),
         )
+        .children((!spec.wildcard_domains.is_empty()).then(|| wildcard_element(&spec.wildcard_domains)))
         .render()
+}
+
+/// Renders the options that give all names of a domain the same address. libvirt has no element for it.
+fn wildcard_element(domains: &[WildcardDomain]) -> Element {
+    // Without the second option, dnsmasq would forward requests for other records, such as IPv6 addresses.
+    let options = domains.iter().flat_map(|WildcardDomain { name, address }| {
+        [format!("address=/{name}/{address}"), format!("local=/{name}/")]
+    });
+    Element::new("dnsmasq:options")
+        .attribute("xmlns:dnsmasq", DNSMASQ_NAMESPACE)
+        .children(options.map(|option| Element::new("dnsmasq:option").attribute("value", option)))
 }
 
 /// Returns the host's address in the network: the first one.
@@ -119,7 +134,11 @@ mod tests {
             name: "default.demo".to_owned(),
             bridge: "sb-1".to_owned(),
             cidr: "10.64.3.0/24".parse().unwrap(),
-            dns_domain: "demo.default.seedbed.test".to_owned(),
+            dns_domain: "demo.default.seedbed".to_owned(),
+            wildcard_domains: vec![WildcardDomain {
+                name: "demo.default.seedbed.test".to_owned(),
+                address: "10.64.3.205".parse().unwrap(),
+            }],
             reservations: vec![Reservation {
                 mac: "52:54:00:00:00:0a".to_owned(),
                 ip: "10.64.3.10".parse().unwrap(),

@@ -113,7 +113,7 @@ pub(super) enum Task {
 
 impl Task {
     /// Returns what a step of that phase, or its rollback, does on its machines.
-    pub(super) fn of(phase: UpgradePhase, of_pool: bool, rollback: bool) -> Self {
+    pub(super) fn of(phase: UpgradePhase, drained: bool, rollback: bool) -> Self {
         match phase {
             UpgradePhase::Preload => Self::JobWithDisk,
             UpgradePhase::Snapshot if rollback => Self::CommitSnapshotThenJob,
@@ -121,7 +121,7 @@ impl Task {
             UpgradePhase::Verify => Self::JobOrDiskRevert,
             UpgradePhase::Commit if rollback => Self::DiskRevertThenJob,
             UpgradePhase::Nodes if rollback => Self::JobUnlessDiskReverted,
-            UpgradePhase::Nodes if !rollback => Self::Kubelet { drained: of_pool },
+            UpgradePhase::Nodes if !rollback => Self::Kubelet { drained },
             _ => Self::Job,
         }
     }

@@ -134,6 +134,18 @@ impl UpgradeState {
         self.steps.iter().any(|step| step.state != State::Planned)
     }
 
+    /// Returns true if the upgrade has the snapshot of a single control plane. Only such a snapshot can be restored: several
+    /// members of etcd would continue with different data.
+    pub fn has_single_control_plane(&self) -> bool {
+        self.steps.iter().filter(|step| step.phase == UpgradePhase::Snapshot).count() == 1
+    }
+
+    /// Returns true if the step drains a node before it replaces its kubelet. The pods of a single control plane could go nowhere.
+    pub fn drains(&self, step: &UpgradeStep) -> bool {
+        step.phase == UpgradePhase::Nodes
+            && (step.target.kind == UpgradeTargetKind::NodePool || !self.has_single_control_plane())
+    }
+
     /// Returns the outcome if the upgrade is finished.
     pub fn outcome(&self) -> Option<Outcome> {
         if self.current().is_some() || self.steps.is_empty() {
@@ -383,7 +395,7 @@ fn run_step(
     if !rollback && upgrade.rollback.is_some() {
         return begin_rollback(upgrade, index, step, now);
     }
-    match step::run_step(step, rollback, observed, now) {
+    match step::run_step(step, rollback, upgrade.drains(step), observed, now) {
         StepAction::Done => persist(finished(upgrade, index, rollback, now)),
         StepAction::Failed(why) => persist(upgrade.with(index, |step| {
             step.state = if rollback { State::RollbackFailed } else { State::Failed };

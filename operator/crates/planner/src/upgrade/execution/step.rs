@@ -47,16 +47,21 @@ pub(super) enum StepAction {
 pub(super) fn run_step(
     step: &UpgradeStep,
     rollback: bool,
+    drained: bool,
     observed: &UpgradeObservation,
     now: Timestamp,
 ) -> StepAction {
-    let since = step.started_at.as_ref().map_or(SignedDuration::ZERO, |at| now.duration_since(at.0));
+    let since = elapsed(step, now);
     match step.phase {
         UpgradePhase::Preflight => StepAction::Done,
         UpgradePhase::Soak => soak(step, observed, since, now),
         UpgradePhase::Verify if !rollback => verify(observed, since, now),
-        _ => machines(step, rollback, observed, since, now),
+        _ => machines(step, Task::of(step.phase, drained, rollback), rollback, observed, now),
     }
+}
+
+fn elapsed(step: &UpgradeStep, now: Timestamp) -> SignedDuration {
+    step.started_at.as_ref().map_or(SignedDuration::ZERO, |at| now.duration_since(at.0))
 }
 
 fn verify(observed: &UpgradeObservation, since: SignedDuration, now: Timestamp) -> StepAction {
@@ -102,13 +107,18 @@ fn commit_snapshots(observed: &UpgradeObservation, now: Timestamp) -> StepAction
 /// Changes as many machines at the same time as allowed. After a failure, no further machine is started.
 fn machines(
     step: &UpgradeStep,
+    task: Task,
     rollback: bool,
     observed: &UpgradeObservation,
-    since: SignedDuration,
     now: Timestamp,
 ) -> StepAction {
+    let since = elapsed(step, now);
     let of_pool = step.target.kind == UpgradeTargetKind::NodePool;
-    let task = Task::of(step.phase, of_pool, rollback);
+    // Machines of one step start one after another, and a drained one starts its job late.
+    let starts_with_step =
+        step.target.kind == UpgradeTargetKind::DevMachine && task != Task::Kubelet { drained: true };
+    let elapsed =
+        |machine: &Machine| if starts_with_step { since } else { now.duration_since(machine.since) };
     let attempt = AttemptInfo { since, number: step.attempt };
     let (mut effects, mut waits, mut failed) = (Vec::new(), Vec::new(), None);
     let mut busy = 0;
@@ -127,8 +137,7 @@ fn machines(
             machine::MachineAction::Revert(why) => return StepAction::Revert(machine.name.clone(), why),
             machine::MachineAction::Run(effect) => effects.push((machine.name.clone(), effect)),
             machine::MachineAction::Wait(wait) => {
-                // The machines of a pool start one after another.
-                let running = if of_pool { now.duration_since(machine.since) } else { since };
+                let running = elapsed(machine);
                 if machine.job == Observed::Known(Job::Running) && running >= JOB_TIMEOUT {
                     failed.get_or_insert(format!(
                         "{} for {} min, which exceeds the timeout",
@@ -150,9 +159,9 @@ fn machines(
         }
         busy += 1;
         match action {
-            machine::MachineAction::Run(_) if has_start_timeout && since >= START_TIMEOUT => {
-                failed =
-                    Some(format!("{}: failed to start the job for {} min", machine.name, since.as_mins()));
+            machine::MachineAction::Run(_) if has_start_timeout && elapsed(machine) >= START_TIMEOUT => {
+                let minutes = elapsed(machine).as_mins();
+                failed = Some(format!("{}: failed to start the job for {minutes} min", machine.name));
                 busy -= 1;
             }
             machine::MachineAction::Run(effect) => effects.push((machine.name.clone(), effect)),

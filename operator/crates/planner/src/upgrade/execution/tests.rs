@@ -73,11 +73,12 @@ impl Guests {
     }
 }
 
-/// An upgrade of a cluster with one control plane and a pool of `workers`, of which the rollout changes
+/// An upgrade of a cluster with a pool of `workers`, of which the rollout changes
 /// `max_parallel` at the same time.
 struct Trial {
     upgrade: UpgradeState,
     guests: Guests,
+    control_planes: usize,
     workers: usize,
     max_parallel: usize,
     now: Timestamp,
@@ -92,11 +93,16 @@ struct Trial {
 }
 
 impl Trial {
+    /// Starts the upgrade of a cluster with one control plane.
     fn new(workers: usize, max_parallel: usize) -> Self {
+        Self::with_control_planes(1, workers, max_parallel)
+    }
+
+    fn with_control_planes(control_planes: usize, workers: usize, max_parallel: usize) -> Self {
         let v = |text| Version::parse(text).unwrap();
         let machines = UpgradeTargets {
             cluster: "demo".into(),
-            control_planes: vec!["demo-cp-0".into()],
+            control_planes: (0..control_planes).map(|n| format!("demo-cp-{n}")).collect(),
             pools: vec!["demo-w".into()],
             held: Vec::new(),
             replaced: Vec::new(),
@@ -107,6 +113,7 @@ impl Trial {
         Self {
             upgrade: UpgradeState::started("uid".into(), plan.steps, now),
             guests: Guests::default(),
+            control_planes,
             workers,
             max_parallel,
             now,
@@ -128,11 +135,12 @@ impl Trial {
     }
 
     fn names(&self) -> Vec<String> {
-        match self.step().map(|step| &step.target) {
-            Some(target) if target.kind == UpgradeTargetKind::NodePool => {
-                (0..self.workers).map(|n| format!("demo-w-{n}")).collect()
-            }
-            _ => vec!["demo-cp-0".into()],
+        let Some(step) = self.step() else { return Vec::new() };
+        match step.target.kind {
+            UpgradeTargetKind::NodePool => (0..self.workers).map(|n| format!("demo-w-{n}")).collect(),
+            UpgradeTargetKind::DevMachine => vec![step.target.name.clone()],
+            _ if step.phase == UpgradePhase::Addons => vec!["demo-cp-0".into()],
+            _ => (0..self.control_planes).map(|n| format!("demo-cp-{n}")).collect(),
         }
     }
 
@@ -142,7 +150,7 @@ impl Trial {
             paused: false,
             cancel: self.cancel.then(|| "spec.cancel is true".into()),
             missing_approval: None,
-            restore_on_failure: self.restore_on_failure,
+            restore_on_failure: self.restore_on_failure && self.upgrade.has_single_control_plane(),
             soak: Duration::from_mins(1),
             machines: self
                 .names()
@@ -217,8 +225,8 @@ impl Trial {
                 self.guests.ended.retain(|(_, of), _| of != name);
             }
             Effect::StartJob => {
-                let is_drained = step.phase == UpgradePhase::Nodes && step.state == State::Running;
-                if is_drained && step.target.kind == UpgradeTargetKind::NodePool {
+                let replaces_kubelet = step.phase == UpgradePhase::Nodes && step.state == State::Running;
+                if replaces_kubelet && (self.control_planes > 1 || !name.contains("-cp-")) {
                     assert!(self.guests.cordoned.contains(name), "not drained");
                     assert_eq!(self.guests.pods.get(name).copied().unwrap_or(0), 0);
                 }
@@ -582,6 +590,32 @@ fn unusable_snapshot_changes_nothing_and_allows_to_continue() {
         });
     }
     panic!("does not terminate: {:#?}", trial.step());
+}
+
+#[test]
+fn snapshot_of_several_control_planes_cannot_be_restored() {
+    let mut upgrade = Trial::new(1, 1).upgrade;
+    assert!(upgrade.has_single_control_plane());
+    let snapshot = upgrade.steps.iter().find(|step| step.phase == UpgradePhase::Snapshot).cloned();
+    upgrade.steps.extend(snapshot);
+    assert!(!upgrade.has_single_control_plane());
+}
+
+#[test]
+fn commit_does_not_count_the_time_of_earlier_control_planes() {
+    let mut trial = Trial::with_control_planes(3, 0, 1);
+    trial.pause = SignedDuration::from_mins(10);
+    let mut reconciles = 0;
+    while trial.reconcile().is_none() {
+        reconciles += 1;
+        assert!(reconciles < 1000, "{:#?}", trial.step());
+        // Each job takes 20 minutes.
+        if reconciles % 2 == 0 {
+            trial.end_jobs(|_, _| Job::Succeeded);
+        }
+    }
+    let commit = trial.upgrade.steps.iter().find(|step| step.phase == UpgradePhase::Commit).unwrap();
+    assert_eq!((commit.state, commit.attempt), (State::Succeeded, 1), "{commit:#?}");
 }
 
 /// Returns an upgrade that failed permanently after its commit.
@@ -983,13 +1017,14 @@ proptest! {
 
     #[test]
     fn every_upgrade_terminates_and_only_a_restore_reverts_a_commit(
+        control_planes in prop::sample::select(vec![1usize, 3, 5]),
         workers in 0usize..5,
         max_parallel in 1usize..4,
         fates in prop::collection::vec(0u8..10, 60),
         cancel_after in prop::option::of(0usize..120),
         restore_on_failure in any::<bool>(),
     ) {
-        let mut trial = Trial::new(workers, max_parallel);
+        let mut trial = Trial::with_control_planes(control_planes, workers, max_parallel);
         trial.pause = SignedDuration::from_secs(20);
         trial.restore_on_failure = restore_on_failure;
         let mut fates = fates.into_iter();
@@ -1018,7 +1053,7 @@ proptest! {
         match outcome {
             Outcome::Done => {
                 prop_assert!(!cancelled_in_time);
-                prop_assert_eq!(trial.guests.kubelets.len(), workers + 1);
+                prop_assert_eq!(trial.guests.kubelets.len(), workers + control_planes);
             }
             Outcome::Cancelled | Outcome::RolledBack => {
                 let committed = trial.log.iter().any(|line| line == "Commit Running");

@@ -1,4 +1,4 @@
-//! Checks that the cluster is ready, is not paused, and has no other operation in progress.
+//! Checks that the cluster and its add-ons are ready, and that it is not paused and has no other operation in progress.
 
 use seedbed_crds::PreflightCheck;
 
@@ -10,6 +10,18 @@ pub(super) fn ready(input: &PreflightInput, findings: &mut Findings) {
     if let Some(Err(why)) = findings.known(check, &object, "its Ready condition", &input.ready) {
         let message = format!("not Ready: {why}: see its conditions, and upgrade when it is Ready");
         findings.error(check, object, message);
+    }
+}
+
+/// An add-on that is not ready can be repaired by the upgrade, or be what the upgrade is for, so this is only a warning.
+pub(super) fn addons(input: &PreflightInput, findings: &mut Findings) {
+    let check = PreflightCheck::AddonsReady;
+    let object = format!("DevCluster {}", input.cluster);
+    if let Some(Err(why)) = findings.known(check, &object, "its AddonsReady condition", &input.addons) {
+        let message = format!(
+            "{why}: correct this before the upgrade, because afterwards it is unclear what caused it"
+        );
+        findings.warning(check, object, message);
     }
 }
 
@@ -47,6 +59,15 @@ mod tests {
         });
         assert_eq!((severity, object.as_str()), (PreflightSeverity::Error, "DevCluster demo"));
         assert_contains(&message, &["not Ready: DNSUnavailable", "0 of 2 CoreDNS pods"]);
+    }
+
+    #[test]
+    fn addon_that_is_not_ready_is_a_warning() {
+        let why = "AddonNotReady: metallb: Deployment metallb/controller has 0 of 1 replicas";
+        let (severity, object, message) =
+            single_finding(&PreflightInput { addons: Observed::Known(Err(why.into())), ..healthy_cluster() });
+        assert_eq!((severity, object.as_str()), (PreflightSeverity::Warning, "DevCluster demo"));
+        assert_contains(&message, &[why, "before the upgrade"]);
     }
 
     #[test]

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 
 use super::guest_info::GuestInfo;
 use crate::Observed;
+use crate::machine::Outage;
 use crate::upgrade::version::Version;
 
 /// The observed state that the preflight checks need.
@@ -24,6 +25,8 @@ pub struct PreflightInput {
     pub paused: bool,
     /// Whether the cluster is Ready. The error says why it is not.
     pub ready: Observed<Result<(), String>>,
+    /// Whether the cluster's add-ons are ready. The error says which is not.
+    pub addons: Observed<Result<(), String>>,
     /// Operations in progress on the cluster's pools and machines.
     pub operations: Vec<Operation>,
     /// Whether the target release is available on the cluster's host.
@@ -36,6 +39,8 @@ pub struct PreflightInput {
     pub control_planes: Vec<String>,
     /// The names of all machines.
     pub machines: Vec<String>,
+    /// The machines that a user halted, suspended or isolated.
+    pub outages: Vec<(String, Outage)>,
     /// The nodes of the cluster.
     pub nodes: Observed<Vec<NodeSummary>>,
     /// What the cluster's API reports.
@@ -231,12 +236,14 @@ pub mod tests {
             to: Version::parse("v1.36.3").unwrap(),
             paused: false,
             ready: Observed::Known(Ok(())),
+            addons: Observed::Known(Ok(())),
             operations: Vec::new(),
             release: Observed::Known(ReleaseAvailability::Present),
             capacity: Observed::Known(Ok(())),
             checks: Vec::new(),
             control_planes: vec!["demo-cp-0".into()],
             machines: vec!["demo-cp-0".into(), "demo-w-0".into()],
+            outages: Vec::new(),
             nodes: Observed::Known(vec![node("demo-cp-0"), node("demo-w-0")]),
             inspection: ClusterInspection {
                 pods: Observed::Known(
@@ -274,6 +281,7 @@ pub mod tests {
         PreflightInput {
             from: unreachable(),
             ready: unreachable(),
+            addons: unreachable(),
             release: unreachable(),
             capacity: unreachable(),
             checks: vec![CheckResult::Probe("shop".into(), unreachable())],

@@ -35,14 +35,16 @@ pub const MAX_FINDINGS: usize = 200;
 /// Runs all checks and returns their findings, most severe first. Findings of skipped checks are marked and
 /// come last.
 pub fn check(input: &PreflightInput, skip: &[PreflightCheck]) -> Vec<PreflightFinding> {
-    let checks: [fn(&PreflightInput, &mut Findings); 19] = [
+    let checks: [fn(&PreflightInput, &mut Findings); 21] = [
         versions::path,
         versions::skew,
         release::release,
         cluster::ready,
+        cluster::addons,
         cluster::paused,
         cluster::operations,
         nodes::ready,
+        nodes::outages,
         nodes::pressure,
         nodes::control_plane_pods,
         etcd::healthy,

@@ -1,6 +1,7 @@
 //! Checks that the nodes and the control plane components are healthy.
 
 use seedbed_crds::PreflightCheck;
+use seedbed_crds::conditions::Reason;
 
 use super::{Findings, PreflightInput};
 
@@ -20,10 +21,25 @@ pub(super) fn ready(input: &PreflightInput, findings: &mut Findings) {
         }
     }
     for node in nodes {
-        if let Err(why) = &node.ready {
+        let has_outage = input.outages.iter().any(|(machine, _)| *machine == node.name);
+        if let Err(why) = &node.ready
+            && !has_outage
+        {
             let message = format!("not Ready: {why}; an upgrade needs all nodes: fix the node, or delete it");
             findings.error(check, format!("Node {}", node.name), message);
         }
+    }
+}
+
+/// Reports machines that a user halted, suspended or isolated, even if their nodes still count as Ready.
+pub(super) fn outages(input: &PreflightInput, findings: &mut Findings) {
+    for (machine, outage) in &input.outages {
+        let field = match outage.reason {
+            Reason::Isolated => "spec.network to Connected",
+            _ => "spec.powerState to Running",
+        };
+        let message = format!("{}; an upgrade needs all machines: set {field}", outage.message);
+        findings.error(PreflightCheck::NodesReady, format!("DevMachine {machine}"), message);
     }
 }
 
@@ -70,10 +86,12 @@ pub(super) fn control_plane_pods(input: &PreflightInput, findings: &mut Findings
 #[cfg(test)]
 mod tests {
     use seedbed_crds::PreflightSeverity;
+    use serde_json::{Value, json};
 
     use super::super::check;
     use super::super::input::tests::{assert_contains, healthy_cluster, single_finding};
     use crate::Observed;
+    use crate::machine::Outage;
 
     #[test]
     fn unready_node_is_an_error_with_kubelet_message() {
@@ -84,6 +102,36 @@ mod tests {
         let (severity, object, message) = single_finding(&input);
         assert_eq!((severity, object.as_str()), (PreflightSeverity::Error, "Node demo-w-0"));
         assert_contains(&message, &["not Ready", "Kubelet stopped posting node status."]);
+    }
+
+    #[test]
+    fn halted_machine_is_an_error_even_if_its_node_is_ready() {
+        let spec = |change: Value| {
+            let mut spec = json!({
+                "clusterRef": {"name": "demo"}, "hostRef": {"name": "a"}, "role": "Worker", "version": "v1.35.4",
+                "machine": {"cpus": 1, "memory": "1Gi", "disk": "1Gi"}, "templateHash": "0",
+            });
+            spec.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+            serde_json::from_value(spec).unwrap()
+        };
+        for (change, parts) in [
+            (
+                json!({"powerState": "Halted"}),
+                ["halted by spec.powerState", "set spec.powerState to Running"],
+            ),
+            (json!({"network": "Isolated"}), ["isolated by spec.network", "set spec.network to Connected"]),
+        ] {
+            let mut input = healthy_cluster();
+            input.outages = vec![("demo-w-0".into(), Outage::of(&spec(change)).unwrap())];
+            for ready in [Ok(()), Err("Kubelet stopped posting node status.".into())] {
+                if let Observed::Known(nodes) = &mut input.nodes {
+                    nodes[1].ready = ready;
+                }
+                let (severity, object, message) = single_finding(&input);
+                assert_eq!((severity, object.as_str()), (PreflightSeverity::Error, "DevMachine demo-w-0"));
+                assert_contains(&message, &parts);
+            }
+        }
     }
 
     #[test]

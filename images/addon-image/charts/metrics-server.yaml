@@ -1,0 +1,2 @@
+# kubeadm gives kubelets certificates that they signed themselves.
+args: [--kubelet-insecure-tls]

@@ -1,0 +1,92 @@
+//! Tests of guests that are shut down, suspended or disconnected.
+
+use std::time::{Duration, Instant};
+
+use super::domains::power;
+use super::networks::{reservation, spec as network_spec};
+use super::{Failure, Fixture, Report, conflict, ensure, equal};
+use crate::{DomainSpec, Hypervisor, HypervisorError, NicSpec, PowerState};
+
+/// Time limit for a guest to shut down.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_mins(2);
+
+pub(super) async fn run(host: &dyn Hypervisor, fixture: &Fixture, report: &mut Report) {
+    let (disk, network) = (fixture.disk("disk"), network_spec(fixture));
+    let created = async {
+        host.ensure_network(&network).await?;
+        Ok(host.create_volume(&disk).await?)
+    };
+    if let Err(error) = created.await {
+        report.add("the guests' network and disk are created", Err(error));
+        return;
+    }
+    let nic = NicSpec { network: network.name.clone(), mac: reservation(fixture, 9).mac };
+    let spec = DomainSpec { nics: vec![nic.clone()], ..fixture.domain("domain", &disk.name) };
+    report.add(
+        "a domain that is off cannot be suspended or disconnected",
+        powered_off(host, &spec, &nic).await,
+    );
+    report.add("a suspended guest is resumed", suspended(host, &spec).await);
+    report.add("a disconnected guest is connected again", disconnected(host, &spec, &nic).await);
+    report.add("a guest is asked to shut down", shut_down(host, fixture, &spec).await);
+    let deleted = async {
+        host.destroy_domain(&spec.name, &spec.owner).await?;
+        host.undefine_domain(&spec.name, &spec.owner).await?;
+        host.delete_volume(&disk.name).await?;
+        Ok(host.delete_network(&network.name, &network.owner).await?)
+    };
+    report.add("the guests' network and disk are deleted", deleted.await);
+}
+
+async fn powered_off(host: &dyn Hypervisor, spec: &DomainSpec, nic: &NicSpec) -> Result<(), Failure> {
+    host.define_domain(spec).await?;
+    let suspended = host.suspend_domain(&spec.name, &spec.owner).await;
+    let disconnected = host.set_link(&spec.name, &spec.owner, nic, false).await;
+    for result in [suspended, disconnected] {
+        ensure(matches!(result, Err(HypervisorError::OperationFailed { .. })), || format!("{result:?}"))?;
+    }
+    Ok(host.shutdown_domain(&spec.name, &spec.owner).await?)
+}
+
+async fn suspended(host: &dyn Hypervisor, spec: &DomainSpec) -> Result<(), Failure> {
+    host.start_domain(&spec.name, &spec.owner).await?;
+    host.suspend_domain(&spec.name, &spec.owner).await?;
+    host.suspend_domain(&spec.name, &spec.owner).await?;
+    equal("power after the guest was suspended", &power(host, spec).await?, &Some(PowerState::Paused))?;
+    host.start_domain(&spec.name, &spec.owner).await?;
+    equal("power after the guest was resumed", &power(host, spec).await?, &Some(PowerState::Running))
+}
+
+async fn is_connected(host: &dyn Hypervisor, spec: &DomainSpec) -> Result<Option<bool>, HypervisorError> {
+    Ok(host.domain(&spec.name).await?.map(|info| info.connected))
+}
+
+async fn disconnected(host: &dyn Hypervisor, spec: &DomainSpec, nic: &NicSpec) -> Result<(), Failure> {
+    host.start_domain(&spec.name, &spec.owner).await?;
+    for connected in [false, false, true, true, false] {
+        host.set_link(&spec.name, &spec.owner, nic, connected).await?;
+        equal("the connection", &is_connected(host, spec).await?, &Some(connected))?;
+    }
+    host.destroy_domain(&spec.name, &spec.owner).await?;
+    host.start_domain(&spec.name, &spec.owner).await?;
+    equal("the connection after a restart", &is_connected(host, spec).await?, &Some(true))
+}
+
+async fn shut_down(host: &dyn Hypervisor, fixture: &Fixture, spec: &DomainSpec) -> Result<(), Failure> {
+    host.start_domain(&spec.name, &spec.owner).await?;
+    conflict(
+        "shutting down a domain of another machine",
+        &host.shutdown_domain(&spec.name, &fixture.owner(1)).await,
+    )?;
+    fixture.wait_for_guest(host, spec).await?;
+    host.shutdown_domain(&spec.name, &spec.owner).await?;
+    if fixture.image.is_none() {
+        // There is no guest that could do it.
+        return Ok(());
+    }
+    let started = Instant::now();
+    while power(host, spec).await? != Some(PowerState::Off) {
+        ensure(started.elapsed() < SHUTDOWN_TIMEOUT, || "the guest is still running".to_owned())?;
+    }
+    Ok(())
+}

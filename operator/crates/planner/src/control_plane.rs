@@ -1,0 +1,72 @@
+//! Decides how the number of control plane machines changes: one machine at a time, and never while another one is missing.
+
+use crate::cluster::ControlPlaneMachine;
+
+/// The next change of the control plane.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Change {
+    /// Create the machine with this index.
+    Create(u32),
+    /// Delete the machine with this index.
+    Delete(u32),
+}
+
+/// Returns the next change of an initialized control plane, or `None` if the number is right or another machine has to become
+/// Ready or disappear first.
+///
+/// etcd loses its quorum if half of its members are missing. Each change therefore requires that all other machines work.
+pub fn next_change(desired: usize, machines: &[ControlPlaneMachine]) -> Option<Change> {
+    if machines.iter().any(|machine| machine.deleting) {
+        return None;
+    }
+    let is_missing = |machine: &&ControlPlaneMachine| !machine.ready;
+    let missing = machines.iter().filter(is_missing).count();
+    if machines.len() < desired {
+        let is_free = |index: &u32| machines.iter().all(|machine| machine.index != *index);
+        let index = (0..=u32::MAX).find(is_free).filter(|_| missing == 0);
+        return index.map(Change::Create);
+    }
+    if machines.len() == desired || missing > 1 {
+        return None;
+    }
+    let surplus = machines.iter().find(is_missing).or(machines.iter().max_by_key(|machine| machine.index))?;
+    Some(Change::Delete(surplus.index))
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    /// Returns one machine for each character: `r` is Ready, `n` is not, `d` is being deleted, and `-` does not exist.
+    fn machines(states: &str) -> Vec<ControlPlaneMachine> {
+        let existing = states.chars().zip(0..).filter(|(state, _)| *state != '-');
+        existing
+            .map(|(state, index)| ControlPlaneMachine {
+                index,
+                up_to_date: true,
+                deleting: state == 'd',
+                kubeadm_started: true,
+                bootstrapped: true,
+                ready: state == 'r',
+            })
+            .collect()
+    }
+
+    #[rstest]
+    #[case::grows_by_one("r", 3, Some(Change::Create(1)))]
+    #[case::waits_for_the_new_one("rn", 3, None)]
+    #[case::continues("rr", 3, Some(Change::Create(2)))]
+    #[case::is_complete("rrr", 3, None)]
+    #[case::replaces_a_deleted_one("r-r", 3, Some(Change::Create(1)))]
+    #[case::waits_for_the_deletion("rdr", 3, None)]
+    #[case::shrinks_from_the_end("rrr", 1, Some(Change::Delete(2)))]
+    #[case::removes_a_broken_one_first("nrr", 1, Some(Change::Delete(0)))]
+    #[case::keeps_what_has_no_quorum("rnn", 1, None)]
+    #[case::never_removes_two("rdr", 1, None)]
+    #[case::keeps_a_broken_one_that_is_needed("rnr", 3, None)]
+    fn control_plane(#[case] states: &str, #[case] desired: usize, #[case] expected: Option<Change>) {
+        assert_eq!(next_change(desired, &machines(states)), expected);
+    }
+}

@@ -1,0 +1,137 @@
+//! Decides which machine is replaced because its node has not been Ready for too long.
+
+use jiff::SignedDuration;
+use seedbed_crds::MachineHealthCheck;
+
+use crate::node_pool;
+
+/// A machine of a cluster, as the health check sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CheckedMachine {
+    /// The name of the machine.
+    pub name: String,
+    /// Whether the machine belongs to the control plane.
+    pub control_plane: bool,
+    /// Whether the machine is Ready.
+    pub ready: bool,
+    /// Whether the machine is being deleted.
+    pub deleting: bool,
+    /// How long the machine has been running without a Ready node. `None` if its node is Ready or unknown, and if a user
+    /// halted, suspended or isolated the machine.
+    pub not_ready_for: Option<SignedDuration>,
+}
+
+/// The result of a health check.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Verdict {
+    /// No machine has to be replaced.
+    #[default]
+    Healthy,
+    /// A node is not Ready. Its machine is replaced if that does not change within this time.
+    Due(SignedDuration),
+    /// The machine with this name has to be replaced.
+    Replace(String),
+    /// Machines are unhealthy, but cannot be replaced. The value says why.
+    Blocked(String),
+}
+
+/// Checks the machines of a cluster.
+pub fn check(settings: &MachineHealthCheck, machines: &[CheckedMachine]) -> Verdict {
+    let timeout = SignedDuration::from_secs(settings.node_not_ready_seconds);
+    let not_ready = machines.iter().filter(|machine| !machine.deleting);
+    let not_ready = not_ready.filter_map(|machine| Some((machine, machine.not_ready_for?)));
+    let (unhealthy, waiting): (Vec<_>, Vec<_>) = not_ready.partition(|(_, since)| *since >= timeout);
+    if unhealthy.is_empty() {
+        let next = waiting.iter().map(|(_, since)| timeout - *since).min();
+        return next.map_or(Verdict::Healthy, Verdict::Due);
+    }
+    let names = || unhealthy.iter().map(|(machine, _)| machine.name.as_str()).collect::<Vec<_>>().join(", ");
+    let total = u32::try_from(machines.len()).unwrap_or(u32::MAX);
+    let maximum = node_pool::resolve(&settings.max_unhealthy, total, false) as usize;
+    if unhealthy.len() > maximum {
+        return Verdict::Blocked(format!(
+            "spec.machineHealthCheck replaces none of {}, because maxUnhealthy allows {maximum}: correct the cause, or increase it",
+            names()
+        ));
+    }
+    let replaceable = |machine: &CheckedMachine| !machine.control_plane || keeps_quorum(machines);
+    match unhealthy.iter().find(|(machine, _)| replaceable(machine)) {
+        Some((machine, _)) => Verdict::Replace(machine.name.clone()),
+        None => Verdict::Blocked(format!(
+            "spec.machineHealthCheck does not replace {}, because a majority of the control planes has to be Ready, and none of them being deleted",
+            names()
+        )),
+    }
+}
+
+/// Returns true if etcd has a quorum without the machines that are not Ready, and no control plane is being replaced.
+fn keeps_quorum(machines: &[CheckedMachine]) -> bool {
+    let control_planes = || machines.iter().filter(|machine| machine.control_plane);
+    let ready = control_planes().filter(|machine| machine.ready).count();
+    ready * 2 > control_planes().count() && !control_planes().any(|machine| machine.deleting)
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use seedbed_crds::IntOrPercent;
+
+    use super::*;
+
+    /// Returns one machine for each character. Upper case belongs to the control plane: `r` is Ready, `n` has not been Ready
+    /// for ten minutes and `s` for one, `h` was halted, and `d` is being deleted.
+    fn machines(states: &str) -> Vec<CheckedMachine> {
+        let machine = |(index, state): (usize, char)| CheckedMachine {
+            name: format!("m{index}"),
+            control_plane: state.is_uppercase(),
+            ready: state.eq_ignore_ascii_case(&'r'),
+            deleting: state.eq_ignore_ascii_case(&'d'),
+            not_ready_for: match state.to_ascii_lowercase() {
+                'n' | 'd' => Some(SignedDuration::from_mins(10)),
+                's' => Some(SignedDuration::from_mins(1)),
+                _ => None,
+            },
+        };
+        states.chars().enumerate().map(machine).collect()
+    }
+
+    fn check_with(states: &str, max_unhealthy: IntOrPercent) -> Verdict {
+        check(&MachineHealthCheck { node_not_ready_seconds: 300, max_unhealthy }, &machines(states))
+    }
+
+    fn replaces(name: &str) -> Verdict {
+        Verdict::Replace(name.to_owned())
+    }
+
+    #[rstest]
+    #[case::healthy("Rrr", Verdict::Healthy)]
+    #[case::replaces_a_worker("Rrn", replaces("m2"))]
+    #[case::waits_until_the_timeout("Rsr", Verdict::Due(SignedDuration::from_mins(4)))]
+    #[case::leaves_what_a_user_halted("Rhr", Verdict::Healthy)]
+    #[case::leaves_what_is_being_deleted("Rdr", Verdict::Healthy)]
+    #[case::replaces_one_of_three_control_planes("RNRr", replaces("m1"))]
+    fn one_unhealthy_machine(#[case] states: &str, #[case] expected: Verdict) {
+        assert_eq!(check_with(states, IntOrPercent::Int(1)), expected);
+    }
+
+    #[rstest]
+    #[case::only_control_plane("Nr")]
+    #[case::without_quorum("NHR")]
+    #[case::second_replacement("RNDRR")]
+    fn control_plane_that_etcd_needs_is_kept(#[case] states: &str) {
+        let Verdict::Blocked(why) = check_with(states, IntOrPercent::Int(1)) else { panic!("{states}") };
+        assert!(why.contains("majority of the control planes"), "{why}");
+    }
+
+    #[test]
+    fn too_many_unhealthy_machines_are_kept() {
+        let Verdict::Blocked(why) = check_with("Rnnr", IntOrPercent::Int(1)) else { panic!("replaced") };
+        assert!(why.contains("none of m1, m2, because maxUnhealthy allows 1"), "{why}");
+        assert_eq!(check_with("Rnnr", IntOrPercent::Percent("50%".into())), replaces("m1"));
+    }
+
+    #[test]
+    fn worker_is_replaced_although_a_control_plane_cannot_be() {
+        assert_eq!(check_with("Nrn", IntOrPercent::Int(2)), replaces("m2"));
+    }
+}

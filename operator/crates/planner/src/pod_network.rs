@@ -1,0 +1,135 @@
+//! The pod networks that Helm installs: Flannel, Cilium and Calico.
+
+use seedbed_crds::{Addon, Cni, CniType};
+use serde_json::{Map, Value, json};
+
+/// The facts about a cluster that the charts need.
+#[derive(Debug, Clone, Copy)]
+pub struct ClusterAddresses<'a> {
+    /// The pod CIDR of the cluster.
+    pub pod_cidr: &'a str,
+    /// The host and port of the API server. Cilium uses them, so that it also works without kube-proxy.
+    pub api_server: (&'a str, u16),
+}
+
+/// Returns name and namespace of the pod network's Helm release; none if no chart installs it.
+pub fn release(type_: CniType) -> Option<(&'static str, &'static str)> {
+    match type_ {
+        CniType::Bridge | CniType::None => None,
+        CniType::Flannel => Some(("flannel", "kube-flannel")),
+        CniType::Cilium => Some(("cilium", "kube-system")),
+        CniType::Calico => Some(("calico", "tigera-operator")),
+    }
+}
+
+/// Returns the add-on that installs the pod network; none if no chart does.
+pub fn addon(cni: &Cni, cluster: ClusterAddresses<'_>) -> Option<Addon> {
+    let (name, namespace) = release(cni.type_)?;
+    let ClusterAddresses { pod_cidr, api_server: (host, port) } = cluster;
+    let (chart, version, defaults) = match cni.type_ {
+        CniType::Bridge | CniType::None => return None,
+        // The image of the add-ons contains this chart. Like kube-proxy, Flannel uses nftables.
+        CniType::Flannel => (None, None, json!({"podCidr": pod_cidr, "flannel": {"enableNFTables": true}})),
+        CniType::Cilium => (
+            Some("oci://quay.io/cilium/charts/cilium"),
+            Some("1.20.5"),
+            json!({
+                "ipam": {"mode": "kubernetes"},
+                "k8sServiceHost": host,
+                "k8sServicePort": port,
+                // A second replica needs another node.
+                "operator": {"replicas": 1},
+            }),
+        ),
+        CniType::Calico => (
+            Some(
+                "https://github.com/projectcalico/calico/releases/download/v3.31.5/tigera-operator-v3.31.5.tgz",
+            ),
+            None,
+            json!({"installation": {"calicoNetwork": {
+                "ipPools": [{"cidr": pod_cidr, "encapsulation": "VXLAN"}],
+                // As kube-proxy does.
+                "linuxDataplane": "Nftables",
+            }}}),
+        ),
+    };
+    Some(Addon {
+        name: name.to_owned(),
+        chart: chart.map(str::to_owned),
+        version: version.map(str::to_owned),
+        namespace: Some(namespace.to_owned()),
+        values: merge(object(defaults), cni.values.clone()),
+    })
+}
+
+/// Returns whether the pod network enforces `NetworkPolicy` objects without an add-on; none if only the user knows.
+pub fn enforces_policies(cni: &Cni) -> Option<bool> {
+    match cni.type_ {
+        CniType::None => None,
+        CniType::Bridge => Some(false),
+        // The chart can install the same program as the add-on `kube-network-policies`.
+        CniType::Flannel => Some(cni.values.get("netpol").is_some_and(|netpol| netpol["enabled"] == true)),
+        CniType::Cilium | CniType::Calico => Some(true),
+    }
+}
+
+fn object(value: Value) -> Map<String, Value> {
+    match value {
+        Value::Object(map) => map,
+        _ => Map::new(),
+    }
+}
+
+/// Merges values as Helm does: maps are merged, and everything else is replaced.
+fn merge(mut base: Map<String, Value>, changes: Map<String, Value>) -> Map<String, Value> {
+    for (key, change) in changes {
+        let merged = match (base.remove(&key), change) {
+            (Some(Value::Object(old)), Value::Object(new)) => Value::Object(merge(old, new)),
+            (_, change) => change,
+        };
+        base.insert(key, merged);
+    }
+    base
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn install(type_: CniType, values: Value) -> Option<Addon> {
+        let cluster = ClusterAddresses { pod_cidr: "10.100.0.0/16", api_server: ("10.64.0.11", 6443) };
+        addon(&Cni { type_, values: object(values) }, cluster)
+    }
+
+    #[test]
+    fn every_chart_gets_the_pod_cidr() {
+        let values = |type_| Value::Object(install(type_, json!({})).unwrap().values);
+        assert_eq!(values(CniType::Flannel)["podCidr"], "10.100.0.0/16");
+        let pools = &values(CniType::Calico)["installation"]["calicoNetwork"]["ipPools"];
+        assert_eq!(pools[0]["cidr"], "10.100.0.0/16");
+        // Kubernetes gives each node a part of the cluster's pod CIDR.
+        assert_eq!(values(CniType::Cilium)["ipam"]["mode"], "kubernetes");
+        assert_eq!(install(CniType::Bridge, json!({})), None);
+        assert_eq!(install(CniType::None, json!({})), None);
+    }
+
+    #[test]
+    fn values_of_the_user_override_single_defaults() {
+        let changed = json!({"kubeProxyReplacement": true, "operator": {"replicas": 2}});
+        let values = install(CniType::Cilium, changed).unwrap().values;
+        assert_eq!(values["operator"], json!({"replicas": 2}));
+        assert_eq!(values["kubeProxyReplacement"], true);
+        assert_eq!(values["k8sServiceHost"], "10.64.0.11");
+        let values = install(CniType::Flannel, json!({"flannel": {"backend": "host-gw"}})).unwrap().values;
+        assert_eq!(values["flannel"], json!({"enableNFTables": true, "backend": "host-gw"}));
+    }
+
+    #[test]
+    fn flannel_enforces_policies_only_if_its_chart_is_told_to() {
+        let enforces = |type_, values| enforces_policies(&Cni { type_, values: object(values) });
+        assert_eq!(enforces(CniType::Flannel, json!({})), Some(false));
+        assert_eq!(enforces(CniType::Flannel, json!({"netpol": {"enabled": true}})), Some(true));
+        assert_eq!(enforces(CniType::Calico, json!({})), Some(true));
+        assert_eq!(enforces(CniType::None, json!({})), None);
+    }
+}

@@ -1,0 +1,51 @@
+//! Volumes that no driver can create.
+
+use serde_json::json;
+
+use crate::{Finding, Inventory, inventory::Object};
+
+/// The driver of the add-on `local-path-provisioner`.
+const LOCAL_PATH: &str = "rancher.io/local-path";
+
+/// Claims without a `StorageClass` that exists, and claims of volumes for several nodes from a driver of local disks.
+pub(crate) fn claims_without_driver(inventory: &Inventory) -> Vec<Finding> {
+    let default = inventory.all("StorageClass").find(|class| {
+        class.annotation("storageclass.kubernetes.io/is-default-class").is_some_and(|value| value == "true")
+    });
+    let check = |claim: &Object<'_>| {
+        let spec = &claim.value["spec"];
+        let class = match spec["storageClassName"].as_str() {
+            // Such a claim waits for a PersistentVolume that somebody creates.
+            Some("") => return None,
+            Some(name) => match inventory.all("StorageClass").find(|class| class.name() == name) {
+                Some(class) => class,
+                None => {
+                    return Some(claim.finding(
+                        format!("no driver creates its volume: there is no StorageClass {name}"),
+                        "create the StorageClass, or remove storageClassName to use the default one",
+                    ));
+                }
+            },
+            None => match default {
+                Some(class) => class,
+                None => {
+                    return Some(claim.finding(
+                        "no driver creates its volume: the cluster has no default StorageClass",
+                        "add `- name: local-path-provisioner` to spec.addons of the DevCluster",
+                    ));
+                }
+            },
+        };
+        let modes = spec["accessModes"].as_array().into_iter().flatten();
+        let mut shared =
+            modes.filter(|mode| **mode == json!("ReadWriteMany") || **mode == json!("ReadOnlyMany"));
+        let mode = shared.next().filter(|_| class.value["provisioner"] == LOCAL_PATH)?.as_str()?;
+        Some(claim.finding(
+            format!("StorageClass {} has volumes on the disk of one node, which cannot be {mode}", class.name()),
+            "use ReadWriteOnce, or install a driver for shared volumes with `chart:` in spec.addons of the DevCluster",
+        ))
+    };
+    let pending =
+        inventory.all("PersistentVolumeClaim").filter(|claim| claim.value["status"]["phase"] != "Bound");
+    pending.filter_map(|claim| check(&claim)).collect()
+}

@@ -1,0 +1,89 @@
+//! The objects of a cluster that the rules need.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::Finding;
+
+/// The kinds that the rules read, with the paths of their lists. A cluster may lack some of them, which then have no objects.
+pub const LISTS: [(&str, &str); 11] = [
+    ("CiliumNetworkPolicy", "/apis/cilium.io/v2/ciliumnetworkpolicies"),
+    ("CiliumNode", "/apis/cilium.io/v2/ciliumnodes"),
+    ("HorizontalPodAutoscaler", "/apis/autoscaling/v2/horizontalpodautoscalers"),
+    ("Ingress", "/apis/networking.k8s.io/v1/ingresses"),
+    ("IngressClass", "/apis/networking.k8s.io/v1/ingressclasses"),
+    ("NetworkPolicy", "/apis/networking.k8s.io/v1/networkpolicies"),
+    ("Node", "/api/v1/nodes"),
+    ("PersistentVolumeClaim", "/api/v1/persistentvolumeclaims"),
+    ("PodDisruptionBudget", "/apis/policy/v1/poddisruptionbudgets"),
+    ("Service", "/api/v1/services"),
+    ("StorageClass", "/apis/storage.k8s.io/v1/storageclasses"),
+];
+
+/// The objects of a cluster, and its API groups.
+#[derive(Debug, Clone, Default)]
+pub struct Inventory {
+    groups: Vec<String>,
+    objects: BTreeMap<String, Vec<Value>>,
+}
+
+impl Inventory {
+    /// Creates an inventory from the response to `/apis`.
+    pub fn new(groups: &Value) -> Self {
+        let groups = groups["groups"].as_array().into_iter().flatten();
+        let names = groups.filter_map(|group| group["name"].as_str().map(str::to_owned));
+        Self { groups: names.collect(), objects: BTreeMap::new() }
+    }
+
+    /// Adds the list of a kind, as the API server returns it.
+    pub fn add(&mut self, kind: &str, list: &Value) {
+        self.objects.insert(kind.to_owned(), list["items"].as_array().cloned().unwrap_or_default());
+    }
+
+    /// Returns true if the API server has the group of this path in [`LISTS`].
+    pub fn serves(&self, path: &str) -> bool {
+        path.strip_prefix("/apis/")
+            .and_then(|rest| rest.split('/').next())
+            .is_none_or(|group| self.has_group(group))
+    }
+
+    /// Returns true if the API server has this group.
+    pub(crate) fn has_group(&self, name: &str) -> bool {
+        self.groups.iter().any(|group| group == name)
+    }
+
+    /// Returns all objects of a kind that are not being deleted.
+    pub(crate) fn all<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = Object<'a>> + Clone {
+        let objects = self.objects.get(kind).into_iter().flatten();
+        let existing = objects.filter(|object| object["metadata"]["deletionTimestamp"].is_null());
+        existing.map(move |value| Object { kind, value })
+    }
+}
+
+/// An object with its kind, which lists do not repeat for each item.
+#[derive(Clone, Copy)]
+pub(crate) struct Object<'a> {
+    kind: &'a str,
+    pub(crate) value: &'a Value,
+}
+
+impl<'a> Object<'a> {
+    pub(crate) fn name(&self) -> &'a str {
+        self.value["metadata"]["name"].as_str().unwrap_or_default()
+    }
+
+    pub(crate) fn annotation(&self, name: &str) -> Option<&'a str> {
+        self.value["metadata"]["annotations"][name].as_str()
+    }
+
+    pub(crate) fn finding(&self, problem: impl Into<String>, remedy: impl Into<String>) -> Finding {
+        let namespace = self.value["metadata"]["namespace"].as_str();
+        let prefix = namespace.map(|namespace| format!("{namespace}/")).unwrap_or_default();
+        Finding {
+            object: format!("{} {prefix}{}", self.kind, self.name()),
+            problem: problem.into(),
+            remedy: remedy.into(),
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Finds objects in a cluster that nothing acts on, such as a Service of type `LoadBalancer` without a provider.
+//!
+//! Kubernetes accepts such objects without an error, and they wait forever. On production clusters they work, so people do
+//! not expect that something is missing.
+//!
+//! The rules read the objects as JSON. The caller lists them: the operator with its client, and `kubectl seedbed check`
+//! with kubectl.
+
+mod budgets;
+mod claims;
+mod inventory;
+mod metrics;
+mod releases;
+mod routing;
+
+use std::fmt;
+
+pub use inventory::{Inventory, LISTS};
+pub use releases::{ReleaseWorkload, unready};
+
+/// An object that nothing acts on.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Finding {
+    /// Kind, namespace and name, such as `Service default/web`.
+    pub object: String,
+    /// Why the object has no effect, or not the desired one.
+    pub problem: String,
+    /// What to do about it.
+    pub remedy: String,
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}; {}", self.object, self.problem, self.remedy)
+    }
+}
+
+/// Returns the findings of all rules, except [`unenforced_policies`].
+pub fn check(inventory: &Inventory) -> Vec<Finding> {
+    let rules = [
+        routing::services_without_provider,
+        routing::ingresses_without_controller,
+        routing::cilium_policies_without_cilium,
+        claims::claims_without_driver,
+        metrics::autoscalers_without_metrics,
+        budgets::budgets_that_block_drains,
+    ];
+    rules.into_iter().flat_map(|rule| rule(inventory)).collect()
+}
+
+/// Returns the `NetworkPolicy` objects of a cluster whose pod network ignores them.
+pub fn unenforced_policies(inventory: &Inventory) -> Vec<Finding> {
+    let policies = inventory.all("NetworkPolicy");
+    policies
+        .map(|policy| {
+            policy.finding(
+                "the pod network does not enforce it",
+                "add `- name: kube-network-policies` to spec.addons of the DevCluster",
+            )
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests;

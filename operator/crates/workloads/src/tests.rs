@@ -1,0 +1,130 @@
+//! Each rule finds its object, and does not find it once the missing part exists.
+
+use serde_json::{Value, json};
+
+use super::*;
+
+/// Creates an inventory of these objects and API groups.
+fn inventory(groups: &[&str], objects: &[(&str, Value)]) -> Inventory {
+    let groups: Vec<Value> = groups.iter().map(|name| json!({"name": name})).collect();
+    let mut inventory = Inventory::new(&json!({"groups": groups}));
+    for (kind, _) in LISTS {
+        let items: Vec<&Value> =
+            objects.iter().filter(|(of, _)| *of == kind).map(|(_, object)| object).collect();
+        inventory.add(kind, &json!({"items": items}));
+    }
+    inventory
+}
+
+fn object(name: &str, rest: &Value) -> Value {
+    let mut object = json!({"metadata": {"namespace": "default", "name": name}});
+    for (key, value) in rest.as_object().into_iter().flatten() {
+        object[key] = value.clone();
+    }
+    object
+}
+
+fn default_class(annotation: &str, rest: &Value) -> Value {
+    let mut class = object("standard", rest);
+    class["metadata"] = json!({"name": "standard", "annotations": {annotation: "true"}});
+    class
+}
+
+/// Checks that the objects have one finding with these words, and none together with `missing`.
+#[track_caller]
+fn assert_found(objects: &[(&str, Value)], words: &[&str], missing: (&[&str], &[(&str, Value)])) {
+    let found = check(&inventory(&[], objects));
+    let text = found.iter().map(Finding::to_string).collect::<Vec<_>>().join("\n");
+    assert_eq!(found.len(), 1, "{text}");
+    for word in words {
+        assert!(text.contains(word), "{word} is not in: {text}");
+    }
+    let (groups, additional) = missing;
+    assert_eq!(check(&inventory(groups, &[objects, additional].concat())), []);
+}
+
+#[test]
+fn service_needs_a_provider_of_load_balancers() {
+    let service = object("web", &json!({"spec": {"type": "LoadBalancer"}}));
+    let words = ["Service default/web", "`- name: metallb`"];
+    assert_found(&[("Service", service.clone())], &words, (&["metallb.io"], &[]));
+    let served = json!({"spec": {"type": "LoadBalancer"}, "status": {"loadBalancer": {"ingress": [{"ip": "10.0.0.1"}]}}});
+    assert_found(&[("Service", service)], &words, (&[], &[("Service", object("other", &served))]));
+}
+
+#[test]
+fn ingress_needs_a_class() {
+    let without = object("web", &json!({"spec": {}}));
+    let class = default_class("ingressclass.kubernetes.io/is-default-class", &json!({}));
+    let classes = [("IngressClass", class)];
+    assert_found(&[("Ingress", without)], &["no default IngressClass", "traefik"], (&[], &classes));
+    let named = object("web", &json!({"spec": {"ingressClassName": "standard"}}));
+    assert_found(&[("Ingress", named)], &["no IngressClass standard"], (&[], &classes));
+}
+
+#[test]
+fn claim_needs_a_driver() {
+    let claim = |spec: &Value| {
+        ("PersistentVolumeClaim", object("data", &json!({"spec": spec, "status": {"phase": "Pending"}})))
+    };
+    let class = |provisioner: &str| {
+        default_class("storageclass.kubernetes.io/is-default-class", &json!({"provisioner": provisioner}))
+    };
+    let local = [("StorageClass", class("rancher.io/local-path"))];
+    let once = json!({"accessModes": ["ReadWriteOnce"]});
+    assert_found(
+        &[claim(&once)],
+        &["no default StorageClass", "`- name: local-path-provisioner`"],
+        (&[], &local),
+    );
+    let named = json!({"accessModes": ["ReadWriteOnce"], "storageClassName": "standard"});
+    assert_found(&[claim(&named)], &["no StorageClass standard"], (&[], &local));
+    let many = claim(&json!({"accessModes": ["ReadWriteMany"]}));
+    let found = check(&inventory(&[], &[many.clone(), local[0].clone()]));
+    assert!(found[0].problem.contains("cannot be ReadWriteMany"), "{found:?}");
+    assert_eq!(check(&inventory(&[], &[many, ("StorageClass", class("nfs.example"))])), []);
+    let manual = claim(&json!({"accessModes": ["ReadWriteOnce"], "storageClassName": ""}));
+    assert_eq!(check(&inventory(&[], &[manual])), [], "somebody else creates its volume");
+}
+
+#[test]
+fn autoscaler_needs_metrics() {
+    let of = |type_: &str| {
+        ("HorizontalPodAutoscaler", object("web", &json!({"spec": {"metrics": [{"type": type_}]}})))
+    };
+    assert_found(&[of("Resource")], &["metrics.k8s.io", "metrics-server"], (&["metrics.k8s.io"], &[]));
+    assert_found(&[of("External")], &["external.metrics.k8s.io"], (&["external.metrics.k8s.io"], &[]));
+}
+
+#[test]
+fn budget_needs_a_second_node_and_a_spare_pod() {
+    let budget = |desired: i64, expected: i64| {
+        let status = json!({"desiredHealthy": desired, "expectedPods": expected});
+        ("PodDisruptionBudget", object("web", &json!({"status": status})))
+    };
+    let node = |name: &str| ("Node", json!({"metadata": {"name": name}, "spec": {}}));
+    let control_plane =
+        ("Node", json!({"metadata": {"name": "cp"}, "spec": {"taints": [{"effect": "NoSchedule"}]}}));
+    let small = [budget(1, 2), node("a"), control_plane];
+    assert_found(&small, &["one node", "`replicas: 2`"], (&[], &[node("b")]));
+    let nodes = [node("a"), node("b")];
+    let strict = check(&inventory(&[], &[&[budget(2, 2)], &nodes[..]].concat()));
+    assert!(strict[0].problem.contains("never allows an eviction"), "{strict:?}");
+    assert_eq!(check(&inventory(&[], &[&[budget(0, 0)], &nodes[..]].concat())), [], "it has no pods");
+}
+
+#[test]
+fn cilium_policy_needs_cilium() {
+    let node = ("CiliumNode", json!({"metadata": {"name": "a"}}));
+    assert_found(
+        &[("CiliumNetworkPolicy", object("web", &json!({})))],
+        &["Cilium does not run", "type: Cilium"],
+        (&[], &[node]),
+    );
+}
+
+#[test]
+fn policies_without_enforcement_are_named() {
+    let found = unenforced_policies(&inventory(&[], &[("NetworkPolicy", object("deny-all", &json!({})))]));
+    assert!(found[0].to_string().starts_with("NetworkPolicy default/deny-all: "), "{found:?}");
+}

@@ -1,0 +1,122 @@
+//! Reports the state of add-ons: what is being installed, and what is not Ready later.
+
+use seedbed_crds::DevCluster;
+use seedbed_crds::conditions::{Reason, condition};
+use seedbed_planner::addons::{AddonJob, DesiredAddon, REMOVAL};
+use seedbed_planner::conditions::{ConditionUpdate, Status};
+use seedbed_planner::names::addon_job;
+use seedbed_planner::upgrade::execution::ChildJobState;
+use seedbed_planner::{Observed, pod_network};
+use seedbed_workloads::{ReleaseWorkload, unready};
+
+use super::{AddonState, ObservedAddons, desired};
+use crate::child::ExistingAddonJob;
+use crate::controllers::dev_cluster::scope::ClusterScope;
+
+/// Returns true if the add-on is installed with its current settings.
+pub fn is_installed(scope: &ClusterScope, state: &ObservedAddons, name: &str) -> bool {
+    let Some(state) = state.as_ref().and_then(Observed::known) else {
+        return false;
+    };
+    let desired = desired(&scope.cluster, state.version);
+    desired.iter().any(|addon| addon.name == name && has_completed(&state.jobs, addon))
+}
+
+fn has_completed(jobs: &[ExistingAddonJob], addon: &DesiredAddon) -> bool {
+    jobs.iter().any(|existing| addon.is_installed_by(&existing.job))
+}
+
+/// Describes the workloads of the cluster's add-ons and pod network whose pods are not all Ready.
+fn unready_workloads(cluster: &DevCluster, workloads: &[ReleaseWorkload]) -> Vec<String> {
+    let addons = cluster.spec.addons.iter().map(|addon| (addon.name.as_str(), addon.release_namespace()));
+    let releases = pod_network::release(cluster.spec.cni.type_).into_iter().chain(addons);
+    let describe = |(name, namespace): (&str, &str)| {
+        let found = unready(workloads, namespace, name).into_iter();
+        found.map(|workload| format!("{name}: {workload}")).collect::<Vec<_>>()
+    };
+    releases.flat_map(describe).collect()
+}
+
+/// Returns true while a Job runs. No watch reports its end.
+pub fn is_working(state: &ObservedAddons) -> bool {
+    let state = state.as_ref().and_then(Observed::known);
+    let mut jobs = state.into_iter().flat_map(|state| &state.jobs);
+    jobs.any(|existing| existing.job.state == ChildJobState::Running)
+}
+
+/// Returns the condition, unless the cluster neither has nor had add-ons.
+pub fn condition(scope: &ClusterScope, state: &ObservedAddons) -> Option<ConditionUpdate> {
+    let type_ = condition::ADDONS_READY;
+    let unknown = |why: &String| {
+        Some(ConditionUpdate::new(type_, Status::Unknown, Reason::ChildClusterUnreachable, why.clone()))
+    };
+    let AddonState { jobs, version, .. } = match state.as_ref()? {
+        Observed::Unknown(why) => return unknown(why),
+        Observed::Known(state) => state,
+    };
+    let desired = desired(&scope.cluster, *version);
+    let job_of = |job: &AddonJob| format!("Job kube-system/{}", addon_job(&job.addon, &job.revision));
+    let failed = jobs.iter().find_map(|existing| match &existing.job.state {
+        ChildJobState::Failed(why) => {
+            let why = existing.last_failure.as_ref().unwrap_or(why);
+            Some(format!("{}: {} failed: {why}", existing.job.addon, job_of(&existing.job)))
+        }
+        _ => None,
+    });
+    let working = jobs.iter().find(|existing| existing.job.state == ChildJobState::Running).map(|existing| {
+        let verb = if existing.job.revision == REMOVAL { "removing" } else { "installing" };
+        let failure = existing.last_failure.as_ref();
+        let failure = failure.map(|why| format!("; its last attempt failed: {why}")).unwrap_or_default();
+        format!("{verb} {}: {} is running{failure}", existing.job.addon, job_of(&existing.job))
+    });
+    let missing: Vec<&str> =
+        desired.iter().filter(|addon| !has_completed(jobs, addon)).map(|addon| addon.name.as_str()).collect();
+    Some(match (failed, working) {
+        (Some(message), _) => ConditionUpdate::new(type_, false, Reason::AddonFailed, message),
+        (None, Some(message)) => ConditionUpdate::new(type_, false, Reason::InstallingAddons, message),
+        (None, None) if !missing.is_empty() => {
+            let message = format!("not installed yet: {}", missing.join(", "));
+            ConditionUpdate::new(type_, false, Reason::InstallingAddons, message)
+        }
+        (None, None) => {
+            let unready = match &scope.view.release_workloads {
+                Observed::Unknown(why) => return unknown(why),
+                Observed::Known(workloads) => unready_workloads(&scope.cluster, workloads),
+            };
+            if !unready.is_empty() {
+                let message = unready.join("; ");
+                return Some(ConditionUpdate::new(type_, false, Reason::AddonNotReady, message));
+            }
+            let names: Vec<&str> = desired.iter().map(|addon| addon.name.as_str()).collect();
+            let message = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+            ConditionUpdate::new(type_, true, Reason::AddonsInstalled, message)
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::objects::new_cluster;
+
+    #[test]
+    fn unready_workloads_are_named_with_their_addon() {
+        let workload = |name: &str, namespace: &str| {
+            let annotations =
+                json!({"meta.helm.sh/release-name": name, "meta.helm.sh/release-namespace": namespace});
+            let metadata = json!({"namespace": namespace, "name": "controller", "annotations": annotations});
+            ReleaseWorkload::read("Deployment", &json!({"metadata": metadata})).unwrap()
+        };
+        let found =
+            [workload("metallb", "metallb"), workload("flannel", "kube-flannel"), workload("own", "default")];
+        let mut cluster = new_cluster();
+        cluster.spec.addons = serde_json::from_value(json!([{"name": "metallb"}])).unwrap();
+        let metallb = "metallb: Deployment metallb/controller has 0 of 1 replicas";
+        assert_eq!(unready_workloads(&cluster, &found), [metallb]);
+        cluster.spec.cni = serde_json::from_value(json!({"type": "Flannel"})).unwrap();
+        let flannel = "flannel: Deployment kube-flannel/controller has 0 of 1 replicas";
+        assert_eq!(unready_workloads(&cluster, &found), [flannel, metallb]);
+    }
+}

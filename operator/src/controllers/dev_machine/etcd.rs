@@ -1,0 +1,78 @@
+//! The membership of a control plane machine in its cluster's etcd.
+
+use std::time::Duration;
+
+use seedbed_crds::MachineRole;
+use seedbed_guest_agent::GuestCommand;
+use seedbed_planner::Observed;
+use seedbed_planner::etcd::{Membership, membership};
+
+use super::scope::MachineScope;
+use crate::error::ReconcileError;
+use crate::kube_ext::metadata;
+use crate::reconcile::ControllerContext;
+use crate::resources::machine;
+
+/// Timeout for the end of keepalived.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Observes a machine that is being deleted.
+pub async fn observe(
+    scope: &MachineScope,
+    cluster_deleting: bool,
+    ctx: &ControllerContext,
+) -> Observed<Membership> {
+    if cluster_deleting || scope.machine.spec.role != MachineRole::ControlPlane {
+        return Observed::Known(Membership::None);
+    }
+    let machines = ctx.caches.machines_of_cluster(&scope.cluster);
+    let mut others = machine::control_planes(&machines);
+    others.retain(|other| metadata::uid(*other) != metadata::uid(&scope.machine));
+    if !others.iter().any(|other| machine::is_bootstrapped(other)) {
+        let joins = others.iter().find(|other| other.metadata.deletion_timestamp.is_none());
+        // Without others, the user deletes the cluster's data with the machine.
+        return Observed::Known(match joins.filter(|_| machine::is_bootstrapped(&scope.machine)) {
+            Some(other) => Membership::Needed(format!(
+                "only this machine has the cluster's data until {} has joined; to delete the data, too, delete the DevCluster",
+                metadata::name(*other)
+            )),
+            None => Membership::None,
+        });
+    }
+    let Some(address) = scope.allocation().map(|allocation| allocation.ip.to_string()) else {
+        return Observed::Known(Membership::None);
+    };
+    match ctx.child_clients.etcd_of(&scope.cluster, scope.stored.as_ref()).await {
+        Ok(None) => Observed::Known(Membership::None),
+        Ok(Some(etcd)) => Observed::from(etcd.members().await).map(|members| membership(&members, &address)),
+        Err(error) => Observed::Unknown(error.to_string()),
+    }
+}
+
+/// Removes a running control plane from the members. Its API server does not work without etcd, so another machine gets the address
+/// of the API server first.
+pub async fn leave(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
+    let stop = GuestCommand {
+        description: "stop keepalived".to_owned(),
+        path: "/usr/bin/systemctl".to_owned(),
+        arguments: ["stop", "keepalived.service"].map(str::to_owned).to_vec(),
+        input: Vec::new(),
+        timeout: STOP_TIMEOUT,
+    };
+    // keepalived on the other machines notices by itself if this one no longer works.
+    if let Err(error) = scope.guest.exec(&stop).await {
+        tracing::debug!(%error, "failed to stop keepalived");
+    }
+    remove(scope, ctx).await
+}
+
+/// Removes the machine from the members. It is no error if it is not a member.
+pub async fn remove(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
+    let Some(address) = scope.allocation().map(|allocation| allocation.ip.to_string()) else {
+        return Ok(());
+    };
+    match ctx.child_clients.etcd_of(&scope.cluster, scope.stored.as_ref()).await? {
+        Some(etcd) => Ok(etcd.remove(&address).await?),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,108 @@
+//! Nodes that a user isolates, halts and kills, and a host that reboots.
+
+use seedbed_tests::objects::{condition, describe_conditions};
+use seedbed_tests::{TestContext, eventually_within, run_command};
+use serde_json::{Value, json};
+
+use super::environment::{
+    CHANGE_TIMEOUT, CLUSTER, WORKER, child_cluster, list_domains, machine_command, print_progress,
+    run_in_guest, seed_objects, wait_for, wait_until_ready,
+};
+use super::workloads::users_kubectl;
+
+/// Returns the guest's routes without the name of its network card, which changes when the card is attached again.
+async fn routes(ctx: &TestContext) -> Result<Vec<String>, String> {
+    let text = run_in_guest(ctx, WORKER, "/usr/sbin/ip", &["-4", "route"]).await?;
+    let is_name = |word: &&str| !word.starts_with("eth") && !word.starts_with("vnet");
+    let mut routes: Vec<String> = text
+        .lines()
+        .map(|line| line.split_whitespace().filter(is_name).collect::<Vec<_>>().join(" "))
+        .collect();
+    routes.sort();
+    Ok(routes)
+}
+
+/// Changes the worker's spec, and waits until its node is no longer Ready and the status names the reason.
+async fn cause(ctx: &TestContext, spec: Value, reason: &str) {
+    let (seed, child) = (seed_objects(ctx), child_cluster(ctx, CLUSTER).await);
+    seed.patch("DevMachine", WORKER, &json!({"spec": spec})).await.unwrap();
+    wait_for(ctx, CHANGE_TIMEOUT, &format!("the worker is {reason} and its node is not Ready"), async || {
+        let node = child.get("Node", WORKER).await;
+        if condition(&node, "Ready").is_none_or(|ready| ready.status == "True") {
+            return Err(describe_conditions(&node));
+        }
+        let cluster = seed.get("DevCluster", CLUSTER).await;
+        match condition(&cluster, "Ready") {
+            Some(ready) if ready.reason == reason => Ok(()),
+            _ => Err(describe_conditions(&cluster)),
+        }
+    })
+    .await;
+}
+
+/// Changes the worker, and waits until its node is Ready.
+async fn end(ctx: &TestContext, patch: &Value) {
+    seed_objects(ctx).patch("DevMachine", WORKER, patch).await.unwrap();
+    wait_until_ready(ctx, CHANGE_TIMEOUT, "DevMachine", WORKER).await;
+    wait_until_ready(ctx, CHANGE_TIMEOUT, "DevCluster", CLUSTER).await;
+}
+
+/// Isolates the worker, halts it, and cuts its power. It must come back each time, with its address and routes.
+pub async fn nodes_come_back(ctx: TestContext) {
+    let domain = format!("default.{WORKER}");
+    let domain_id = || ctx.env.virsh(&["domid", &domain]).unwrap();
+    let (before, first_boot) = (routes(&ctx).await.unwrap(), domain_id());
+    cause(&ctx, json!({"network": "Isolated"}), "Isolated").await;
+    assert_eq!(domain_id(), first_boot, "the machine did not keep running");
+    end(&ctx, &json!({"spec": {"network": "Connected"}})).await;
+    wait_for(&ctx, CHANGE_TIMEOUT, "the worker has its routes again", async || {
+        let found = routes(&ctx).await?;
+        if found == before { Ok(()) } else { Err(format!("found {found:?}, expected {before:?}")) }
+    })
+    .await;
+    cause(&ctx, json!({"powerState": "Halted"}), "Halted").await;
+    // systemd waits for up to 90 seconds until the processes of pods end.
+    wait_for(&ctx, CHANGE_TIMEOUT, "the worker is off", async || {
+        let state = ctx.env.virsh(&["domstate", &domain])?;
+        if state.trim() == "shut off" { Ok(()) } else { Err(state) }
+    })
+    .await;
+    end(&ctx, &json!({"spec": {"powerState": "Running"}})).await;
+    let second_boot = domain_id();
+    let annotations = json!({"seedbed.dev/restart": "PowerCut"});
+    let patch = json!({"metadata": {"annotations": annotations}});
+    seed_objects(&ctx).patch("DevMachine", WORKER, &patch).await.unwrap();
+    wait_for(&ctx, CHANGE_TIMEOUT, "the worker is started again", async || {
+        let id = ctx.env.virsh(&["domid", &domain])?;
+        if id != second_boot && id.trim() != "-" { Ok(()) } else { Err(format!("the domain's ID is {id}")) }
+    })
+    .await;
+    wait_until_ready(&ctx, CHANGE_TIMEOUT, "DevCluster", CLUSTER).await;
+}
+
+/// Runs a command of the kubectl plugin for the environment's instance, as users do on this machine.
+fn plugin(ctx: &TestContext, command: &str) {
+    let instance = ctx.env.instance();
+    let mut plugin = machine_command(&ctx.env.programs.supervisor);
+    plugin.env("SEEDBED_STATE", instance.root()).args(["--instance", instance.name(), command]);
+    print_progress(run_command(&mut plugin).unwrap().trim());
+}
+
+/// Stops everything that runs on the host, as a reboot does, and starts the instance again.
+pub async fn cluster_survives_a_reboot_of_the_host(ctx: TestContext) {
+    let machines = list_domains(&ctx);
+    plugin(&ctx, "stop");
+    assert_eq!(ctx.env.instance().processes().unwrap(), []);
+    plugin(&ctx, "start");
+    // This case's own clients are in the network namespace that was removed.
+    eventually_within(CHANGE_TIMEOUT, "the cluster's API answers again", async || {
+        let running = ctx.env.virsh(&["list", "--name"])?;
+        if !machines.iter().all(|machine| running.contains(machine)) {
+            return Err(format!("{running:?} instead of {machines:?}"));
+        }
+        run_command(users_kubectl(&ctx).args(["get", "nodes", "--request-timeout=5s"])).map(drop)
+    })
+    .await;
+    ctx.env.kubectl(&["wait", "--for=condition=Ready", "devcluster/demo", "--timeout=5m"]).unwrap();
+    print_progress("the cluster is Ready");
+}
