@@ -6,15 +6,17 @@ use serde_json::{Map, Value};
 
 use crate::upgrade_checks::preserve_unknown_fields;
 
-/// A Helm chart that is installed in the cluster.
+/// A Helm chart or a manifest that is installed in the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = ("has(self.chart) || self.name in ['kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']", "name must be kube-network-policies, local-path-provisioner, metallb, metrics-server or traefik; for another chart, set chart to its URL"),
-    validation = ("!has(self.version) || has(self.chart)", "version needs chart: the charts that have only a name have one version")
+    validation = ("has(self.chart) || has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']", "name must be cert-manager, kube-network-policies, local-path-provisioner, metallb, metrics-server or traefik; for another add-on, set chart or manifest"),
+    validation = ("!has(self.version) || has(self.chart)", "version needs chart: the charts that have only a name have one version"),
+    validation = ("!has(self.manifest) || !has(self.chart) && !has(self.values)", "a manifest has neither chart nor values: remove them, or remove manifest")
 )]
 pub struct Addon {
-    /// The name of the Helm release. Without `chart`, it selects one of the charts that Seedbed provides:
+    /// The name of the Helm release. Without `chart` and `manifest`, it selects one of the charts that Seedbed provides:
+    /// `cert-manager` for certificates, which needs the internet,
     /// `kube-network-policies` to enforce NetworkPolicies with `cni.type: Bridge`, `local-path-provisioner` for volumes on
     /// the nodes' disks, `metallb` for Services of type `LoadBalancer`, `metrics-server` for `kubectl top` and autoscalers, or
     /// `traefik` for Ingresses and Gateway routes, which needs a provider of load balancers.
@@ -25,6 +27,11 @@ pub struct Addon {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024), regex(pattern = r"^(oci|https?)://[-A-Za-z0-9._~%/:@+]+$"))]
     pub chart: Option<String>,
+    /// Objects to install instead of a chart: YAML documents, or the `https://` or `http://` URL of a file with them. Helm
+    /// installs them unchanged, and removes those that a later manifest no longer has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 32000))]
+    pub manifest: Option<String>,
     /// The version of a chart with an `oci://` URL. If unset, it is the latest when the add-on is installed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), regex(pattern = r"^[A-Za-z0-9][-A-Za-z0-9.+]*$"))]

@@ -167,6 +167,8 @@ reasons! {
     Provisioning => "Wait. The message names the step.",
     /// The virtual machine is running.
     Running => "Nothing to do.",
+    /// The disk of a machine that was a node no longer exists on the host.
+    MachineLost => "Wait: the operator replaces the machine. If it was the only control plane, restore its volume, or delete the DevCluster and create it again.",
     /// The virtual machine is not running.
     NotRunning => "Wait. The operator starts the machine again. If that fails, the message says why.",
     /// The guest is shutting down, because a user halts or restarts the machine.
@@ -202,7 +204,13 @@ reasons! {
     /// The number of control planes differs from the spec.
     ScalingControlPlane => "Wait. Control planes are added and removed one at a time, and only while all others are Ready.",
     /// etcd does not respond, or would lose its quorum without the machine.
-    EtcdUnavailable => "Start the control plane machines that the message names. If their data is lost, delete the DevCluster and create it again.",
+    EtcdUnavailable => "Start the control plane machines that the message names. If their data is lost, follow the condition Ready of the DevCluster.",
+    /// Half of the members of etcd or more do not work, so the cluster's API does not either.
+    EtcdQuorumLost => "Start the control plane machines that the message names. If they cannot come back, set spec.controlPlane.recoverFrom to a machine that is left.",
+    /// etcd is being rebuilt from the machine in `spec.controlPlane.recoverFrom`.
+    RecoveringEtcd => "Wait. The other control plane machines are powered off, and are replaced when the cluster's API works again.",
+    /// etcd cannot be rebuilt from the machine in `spec.controlPlane.recoverFrom`.
+    EtcdRecoveryFailed => "Follow the message. The disks of the other control plane machines are unchanged.",
     /// A Secret with keys of an initialized cluster does not exist or is unreadable.
     ClusterKeysMissing => "Restore the Secret from a backup or from the control plane machine, or delete the DevCluster and create it again.",
     /// The control plane is initialized.

@@ -41,8 +41,9 @@ use crate::{Addon, Approval, MachineHealthCheck, cidr};
     printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
     validation = Rule::new("size(self.metadata.name) <= 40").message("a DevCluster's name has at most 40 characters: the names of its machines contain it"),
     validation = Rule::new("!self.metadata.name.contains('.')").message("a DevCluster's name has no dots: the names of its machines contain it"),
+    validation = Rule::new("!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')").message("spec.controlPlane.recoverFrom must name a control plane machine of this cluster: status.controlPlanes lists them"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef").message("spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"),
-    validation = Rule::new(format!("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || {}", same_control_plane())).message("of spec.controlPlane, only replicas can be changed once the control plane is initialized: its machines hold the cluster's data"),
+    validation = Rule::new(format!("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || {}", same_control_plane())).message("of spec.controlPlane, only replicas and recoverFrom can be changed once the control plane is initialized: its machines hold the cluster's data"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.network == oldSelf.spec.network").message("spec.network cannot be changed once the control plane is initialized"),
     validation = Rule::new("has(self.spec.controlPlaneEndpoint) == has(oldSelf.spec.controlPlaneEndpoint) && (!has(self.spec.controlPlaneEndpoint) || self.spec.controlPlaneEndpoint == oldSelf.spec.controlPlaneEndpoint)").message("spec.controlPlaneEndpoint cannot be changed: certificates, kubeconfigs and nodes contain it"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.cni.type == oldSelf.spec.cni.type").message("spec.cni.type cannot be changed once the control plane is initialized"),
@@ -104,7 +105,7 @@ pub struct DevClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 4096)))]
     pub post_kubeadm_commands: Vec<String>,
-    /// Helm charts that are installed in the cluster once it has nodes. An add-on that is removed from the list is
+    /// Helm charts and manifests that are installed in the cluster once it has nodes. An add-on that is removed from the list is
     /// uninstalled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(validation = ("self.all(a, self.exists_one(b, b.name == a.name))", "two add-ons have the same name"))]
@@ -113,7 +114,7 @@ pub struct DevClusterSpec {
     /// SSH access to the nodes. A change replaces the workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ssh: Option<Ssh>,
-    /// Replaces machines whose nodes fail. If unset, they stay.
+    /// Replaces machines whose nodes fail. If unset, only machines whose disk no longer exists are replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine_health_check: Option<MachineHealthCheck>,
     /// If true, the operator changes nothing in this cluster, but still updates its status.
@@ -175,6 +176,12 @@ pub struct ControlPlane {
     /// machine, and with 5 of two. Defaults to 1.
     #[serde(default = "one")]
     pub replicas: i32,
+    /// The control plane machine from whose data etcd is rebuilt after it lost its quorum for good, such as `demo-cp-0`. The
+    /// operator replaces all other control plane machines. Writes that had not reached this machine are lost. The field acts
+    /// once, and only if etcd has no quorum when you set it. For another recovery, remove it and set it again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub recover_from: Option<String>,
     /// The size of each machine.
     pub machine: MachineResources,
     /// Labels of the control plane's nodes, in addition to those that kubeadm sets.
@@ -486,8 +493,8 @@ mod tests {
         let rule = same_control_plane();
         for (prefix, fields) in [("", control_plane), ("machine.", &control_plane["machine"]["properties"])] {
             for field in fields.as_object().unwrap().keys() {
-                // The fields of the machine are compared one by one, and the number of machines can change.
-                if ["machine", "replicas"].contains(&field.as_str()) {
+                // The fields of the machine are compared one by one, and the other two can change.
+                if ["machine", "replicas", "recoverFrom"].contains(&field.as_str()) {
                     continue;
                 }
                 let compared = format!("oldSelf.spec.controlPlane.{prefix}{field}");

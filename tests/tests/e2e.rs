@@ -92,6 +92,8 @@ fn main() -> ExitCode {
             addons::load_balancer_volume_and_ingress_work,
         )
         .only_if(short),
+        Case::new("addons: a manifest is installed and removed", addons::manifest_is_installed_and_removed)
+            .only_if(short),
         Case::new(
             "workloads: an image that is loaded once runs on all nodes",
             workloads::loaded_images_run_on_all_nodes,
@@ -109,6 +111,11 @@ fn main() -> ExitCode {
         Case::new(
             "control plane: three machines survive the failure of one",
             high_availability::control_plane_survives_a_failure,
+        )
+        .only_if(short),
+        Case::new(
+            "control plane: etcd is rebuilt after it lost its quorum",
+            high_availability::lost_quorum_is_recovered,
         )
         .only_if(short),
         Case::new(

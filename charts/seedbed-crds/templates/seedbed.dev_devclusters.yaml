@@ -71,10 +71,10 @@ spec:
             properties:
               addons:
                 description: |-
-                  Helm charts that are installed in the cluster once it has nodes. An add-on that is removed from the list is
+                  Helm charts and manifests that are installed in the cluster once it has nodes. An add-on that is removed from the list is
                   uninstalled.
                 items:
-                  description: A Helm chart that is installed in the cluster.
+                  description: A Helm chart or a manifest that is installed in the cluster.
                   properties:
                     chart:
                       description: |-
@@ -84,9 +84,18 @@ spec:
                       nullable: true
                       pattern: ^(oci|https?)://[-A-Za-z0-9._~%/:@+]+$
                       type: string
+                    manifest:
+                      description: |-
+                        Objects to install instead of a chart: YAML documents, or the `https://` or `http://` URL of a file with them. Helm
+                        installs them unchanged, and removes those that a later manifest no longer has.
+                      maxLength: 32000
+                      minLength: 1
+                      nullable: true
+                      type: string
                     name:
                       description: |-
-                        The name of the Helm release. Without `chart`, it selects one of the charts that Seedbed provides:
+                        The name of the Helm release. Without `chart` and `manifest`, it selects one of the charts that Seedbed provides:
+                        `cert-manager` for certificates, which needs the internet,
                         `kube-network-policies` to enforce NetworkPolicies with `cni.type: Bridge`, `local-path-provisioner` for volumes on
                         the nodes' disks, `metallb` for Services of type `LoadBalancer`, `metrics-server` for `kubectl top` and autoscalers, or
                         `traefik` for Ingresses and Gateway routes, which needs a provider of load balancers.
@@ -118,13 +127,15 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - message: >-
-                      name must be kube-network-policies, local-path-provisioner, metallb,
-                      metrics-server or traefik; for another chart, set chart to its URL
+                      name must be cert-manager, kube-network-policies, local-path-provisioner,
+                      metallb, metrics-server or traefik; for another add-on, set chart or manifest
                     rule: >-
-                      has(self.chart) || self.name in ['kube-network-policies',
-                      'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']
+                      has(self.chart) || has(self.manifest) || self.name in ['cert-manager',
+                      'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']
                   - message: "version needs chart: the charts that have only a name have one version"
                     rule: "!has(self.version) || has(self.chart)"
+                  - message: "a manifest has neither chart nor values: remove them, or remove manifest"
+                    rule: "!has(self.manifest) || !has(self.chart) && !has(self.values)"
                 maxItems: 32
                 type: array
                 x-kubernetes-validations:
@@ -415,6 +426,15 @@ spec:
                     - key
                     - effect
                     x-kubernetes-list-type: map
+                  recoverFrom:
+                    description: |-
+                      The control plane machine from whose data etcd is rebuilt after it lost its quorum for good, such as `demo-cp-0`. The
+                      operator replaces all other control plane machines. Writes that had not reached this machine are lost. The field acts
+                      once, and only if etcd has no quorum when you set it. For another recovery, remove it and set it again.
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
                   replicas:
                     default: 1
                     description: |-
@@ -562,7 +582,9 @@ spec:
                     type: array
                 type: object
               machineHealthCheck:
-                description: Replaces machines whose nodes fail. If unset, they stay.
+                description: >-
+                  Replaces machines whose nodes fail. If unset, only machines whose disk no
+                  longer exists are replaced.
                 nullable: true
                 properties:
                   maxUnhealthy:
@@ -949,9 +971,11 @@ spec:
           rule: size(self.metadata.name) <= 40
         - message: "a DevCluster's name has no dots: the names of its machines contain it"
           rule: "!self.metadata.name.contains('.')"
+        - message: "spec.controlPlane.recoverFrom must name a control plane machine of this cluster: status.controlPlanes lists them"
+          rule: "!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')"
         - message: "spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef"
-        - message: "of spec.controlPlane, only replicas can be changed once the control plane is initialized: its machines hold the cluster's data"
+        - message: "of spec.controlPlane, only replicas and recoverFrom can be changed once the control plane is initialized: its machines hold the cluster's data"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.controlPlane.nodeLabels) == has(oldSelf.spec.controlPlane.nodeLabels) && (!has(self.spec.controlPlane.nodeLabels) || self.spec.controlPlane.nodeLabels == oldSelf.spec.controlPlane.nodeLabels) && has(self.spec.controlPlane.nodeTaints) == has(oldSelf.spec.controlPlane.nodeTaints) && (!has(self.spec.controlPlane.nodeTaints) || self.spec.controlPlane.nodeTaints == oldSelf.spec.controlPlane.nodeTaints) && self.spec.controlPlane.machine.cpus == oldSelf.spec.controlPlane.machine.cpus && string(self.spec.controlPlane.machine.memory).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.memory)) == quantity(string(oldSelf.spec.controlPlane.machine.memory)) && string(self.spec.controlPlane.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.disk)) == quantity(string(oldSelf.spec.controlPlane.machine.disk)) && has(self.spec.controlPlane.machine.extraDisks) == has(oldSelf.spec.controlPlane.machine.extraDisks) && (!has(self.spec.controlPlane.machine.extraDisks) || size(self.spec.controlPlane.machine.extraDisks) == size(oldSelf.spec.controlPlane.machine.extraDisks) && self.spec.controlPlane.machine.extraDisks.all(a, oldSelf.spec.controlPlane.machine.extraDisks.exists(b, a.name == b.name && string(a.size).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(a.size)) == quantity(string(b.size)))))"
         - message: spec.network cannot be changed once the control plane is initialized
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.network == oldSelf.spec.network"

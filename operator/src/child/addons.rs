@@ -7,7 +7,7 @@ use ipnet::Ipv4Net;
 use k8s_openapi::api::batch::v1::Job;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
-use seedbed_crds::Addon;
+use seedbed_crds::{Addon, HttpProxy};
 use seedbed_kubeadm::job::ADMIN_KUBECONFIG;
 use seedbed_planner::addons::{AddonJob, REMOVAL};
 use seedbed_planner::ipam;
@@ -24,11 +24,25 @@ const NAMESPACE: &str = "kube-system";
 /// The image with Helm and the charts that Seedbed provides. `images/addons` builds it.
 const IMAGE: &str = "docker.io/seedbed/addons:v1";
 
-/// Returns the Job that installs this revision of the add-on, or updates it.
-pub fn install_addon(addon: &Addon, revision: &str, node_cidr: &Ipv4Net) -> JobRequest {
+/// The certificate authorities that a node trusts, including `containerd.trustedCAs`. The image has none.
+const TRUSTED_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
+
+/// Returns the Job that installs this revision of the add-on, or updates it. Helm downloads through `proxy`.
+pub fn install_addon(
+    addon: &Addon,
+    revision: &str,
+    node_cidr: &Ipv4Net,
+    proxy: Option<HttpProxy>,
+) -> JobRequest {
     let mut environment = vec![("VALUES", json!(addon.values).to_string())];
     environment.extend(addon.chart.clone().map(|chart| ("CHART", chart)));
     environment.extend(addon.version.clone().map(|version| ("VERSION", version)));
+    environment.extend(addon.manifest.clone().map(|manifest| ("MANIFEST", manifest)));
+    if let Some(proxy) = proxy {
+        environment.extend(proxy.http.map(|url| ("HTTP_PROXY", url)));
+        environment.extend(proxy.https.map(|url| ("HTTPS_PROXY", url)));
+        environment.push(("NO_PROXY", proxy.no_proxy.join(",")));
+    }
     if let Some((first, last)) = ipam::load_balancer_addresses(node_cidr) {
         environment.push(("LOAD_BALANCER_ADDRESSES", format!("{first}-{last}")));
     }
@@ -51,8 +65,11 @@ fn job(
     environment: Vec<(&str, String)>,
 ) -> JobRequest {
     let name = addon_job(addon, revision);
-    let environment: Vec<Value> =
-        environment.into_iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
+    // The kubelet replaces `$(NAME)` and `$$` in values.
+    let environment: Vec<Value> = environment
+        .into_iter()
+        .map(|(name, value)| json!({"name": name, "value": value.replace('$', "$$")}))
+        .collect();
     let labels = json!({
         ADDON_LABEL: addon, ADDON_REVISION_LABEL: revision, ADDON_NAMESPACE_LABEL: release_namespace,
     });
@@ -79,9 +96,15 @@ fn job(
                     "terminationMessagePolicy": "FallbackToLogsOnError",
                     "command": ["/usr/local/bin/addon", command, addon, release_namespace],
                     "env": environment,
-                    "volumeMounts": [{"name": "kubeconfig", "mountPath": ADMIN_KUBECONFIG, "readOnly": true}],
+                    "volumeMounts": [
+                        {"name": "kubeconfig", "mountPath": ADMIN_KUBECONFIG, "readOnly": true},
+                        {"name": "trusted-cas", "mountPath": TRUSTED_CAS, "readOnly": true},
+                    ],
                 }],
-                "volumes": [{"name": "kubeconfig", "hostPath": {"path": ADMIN_KUBECONFIG, "type": "File"}}],
+                "volumes": [
+                    {"name": "kubeconfig", "hostPath": {"path": ADMIN_KUBECONFIG, "type": "File"}},
+                    {"name": "trusted-cas", "hostPath": {"path": TRUSTED_CAS, "type": "File"}},
+                ],
             },
         }},
     });
@@ -146,7 +169,7 @@ mod tests {
         let cluster = ClusterAddresses { pod_cidr: "10.100.0.0/16", api_server: ("10.64.3.11", 6443) };
         let cni = Cni { type_: CniType::Cilium, ..Cni::default() };
         let addon = pod_network::addon(&cni, cluster).unwrap();
-        let job = install_addon(&addon, "1-35", &"10.64.3.0/24".parse().unwrap()).object;
+        let job = install_addon(&addon, "1-35", &"10.64.3.0/24".parse().unwrap(), None).object;
         let pod = &job["spec"]["template"]["spec"];
         assert_eq!(pod["hostNetwork"], true, "the node has no other network yet");
         assert_eq!(pod["tolerations"], json!([{"operator": "Exists"}]));
@@ -161,7 +184,7 @@ mod tests {
     #[test]
     fn load_balancers_get_addresses_of_the_cluster() {
         let addon = Addon { name: "metallb".into(), ..Addon::default() };
-        let job = install_addon(&addon, "1-35", &"10.64.3.0/24".parse().unwrap()).object.to_string();
+        let job = install_addon(&addon, "1-35", &"10.64.3.0/24".parse().unwrap(), None).object.to_string();
         assert!(job.contains("10.64.3.206-10.64.3.254"), "{job}");
         assert!(job.contains("\"10.64.3.205\""), "{job}");
     }

@@ -1,9 +1,14 @@
 //! The etcd of a child cluster, through its JSON interface: <https://etcd.io/docs/v3.6/dev-guide/api_grpc_gateway/>.
 
+use std::collections::BTreeMap;
+
+use futures::StreamExt;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 use http::Request;
 use kube::Client;
 use seedbed_planner::etcd::{EtcdMember, member_at};
+use seedbed_planner::quorum::MemberStatus;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -12,6 +17,9 @@ use crate::child::{ChildClusterError, ClusterKey};
 
 /// The port for clients, as kubeadm configures it.
 pub const PORT: u16 = 2379;
+
+const LIST: &str = "cluster/member/list";
+const REMOVE: &str = "cluster/member/remove";
 
 /// A client of a cluster's etcd.
 pub struct EtcdClient {
@@ -37,10 +45,13 @@ struct Member {
 }
 
 #[derive(Deserialize)]
-struct MemberStatus {
+#[serde(rename_all = "camelCase")]
+struct StatusResponse {
     /// The ID of the leader; absent without one.
     #[serde(default)]
     leader: String,
+    #[serde(default)]
+    raft_applied_index: String,
 }
 
 impl EtcdClient {
@@ -51,7 +62,7 @@ impl EtcdClient {
 
     /// Returns the members. Fails if etcd has no quorum.
     pub async fn members(&self) -> Result<Vec<EtcdMember>, ChildClusterError> {
-        let found: MemberList = self.request_any(None, "cluster/member/list", &json!({})).await?;
+        let found = self.list().await?;
         let members = found.members.into_iter().map(|member| async move {
             let url = member.peer_urls.first().map(String::as_str).unwrap_or_default();
             let address = address_of(url).to_owned();
@@ -73,59 +84,88 @@ impl EtcdClient {
             return Ok(());
         };
         let successor = members.iter().find(|m| m.id != member.id && m.is_healthy && !m.is_learner);
-        if let Some(successor) = successor
-            && self.leader(address).await == Some(member.id)
-            && let Some((_, client)) = self.clients.iter().find(|(of, _)| of == address)
-        {
+        let successor = successor.ok_or_else(|| self.unreachable(REMOVE, "no other member responds"))?;
+        if self.leader(address).await == Some(member.id) {
             let target = json!({"targetID": successor.id.to_string()});
             // Without a transfer, the others elect a leader after a second.
             if let Err(error) =
-                self.request::<Value>(client, "maintenance/transfer-leadership", &target).await
+                self.request::<Value>(address, "maintenance/transfer-leadership", &target).await
             {
                 tracing::debug!(%error, "failed to transfer the leadership of etcd");
             }
         }
-        let id = json!({"ID": member.id.to_string()});
-        self.request_any::<Value>(Some(address), "cluster/member/remove", &id).await.map(drop)
+        self.request::<Value>(&successor.address, REMOVE, &json!({"ID": member.id.to_string()}))
+            .await
+            .map(drop)
+    }
+
+    /// Returns the statuses of the members that respond, by IP address. Once a member has a leader, it does not wait for others.
+    pub async fn statuses(&self) -> BTreeMap<String, MemberStatus> {
+        let ask = |address| async move { (address, self.status(address).await) };
+        let mut pending: FuturesUnordered<_> = self.addresses().map(ask).collect();
+        let mut statuses = BTreeMap::new();
+        while let Some((address, status)) = pending.next().await {
+            let Some(status) = status else { continue };
+            statuses.insert(address.to_owned(), status);
+            if status.leader.is_some() {
+                break;
+            }
+        }
+        statuses
     }
 
     /// Returns the leader's ID as the member with this address knows it; none if the member does not respond or has no leader.
     async fn leader(&self, address: &str) -> Option<u64> {
-        let (_, client) = self.clients.iter().find(|(of, _)| of == address)?;
-        let status: MemberStatus = self.request(client, "maintenance/status", &json!({})).await.ok()?;
-        status.leader.parse().ok().filter(|leader| *leader != 0)
+        self.status(address).await?.leader
     }
 
-    /// Sends the request to one member after the other, except for `not`, until one responds.
-    async fn request_any<T: DeserializeOwned>(
-        &self,
-        not: Option<&str>,
-        method: &str,
-        body: &Value,
-    ) -> Result<T, ChildClusterError> {
-        let mut last = ChildClusterError::Unreachable {
-            cluster: self.key.clone(),
-            operation: format!("etcd: {method}"),
-            message: "no control plane machine has an address".to_owned(),
-        };
-        for (address, client) in &self.clients {
-            if Some(address.as_str()) == not {
-                continue;
-            }
-            match self.request(client, method, body).await {
-                Err(error @ ChildClusterError::Unreachable { .. }) => last = error,
-                answer => return answer,
+    async fn status(&self, address: &str) -> Option<MemberStatus> {
+        let status: StatusResponse = self.request(address, "maintenance/status", &json!({})).await.ok()?;
+        Some(MemberStatus {
+            leader: status.leader.parse().ok().filter(|leader| *leader != 0),
+            applied_index: status.raft_applied_index.parse().unwrap_or_default(),
+        })
+    }
+
+    /// Asks all members, because some may be off, and learners refuse the request. Without `linearizable`, a member that is cut
+    /// off would respond with an old list.
+    async fn list(&self) -> Result<MemberList, ChildClusterError> {
+        let body = json!({"linearizable": true});
+        let mut pending: FuturesUnordered<_> =
+            self.addresses().map(|address| self.request(address, LIST, &body)).collect();
+        let mut last = self.unreachable(LIST, "no control plane machine has an address");
+        while let Some(answer) = pending.next().await {
+            match answer {
+                Ok(list) => return Ok(list),
+                Err(error) => last = error,
             }
         }
         Err(last)
     }
 
+    fn addresses(&self) -> impl Iterator<Item = &str> {
+        self.clients.iter().map(|(address, _)| address.as_str())
+    }
+
+    fn unreachable(&self, method: &str, message: &str) -> ChildClusterError {
+        ChildClusterError::Unreachable {
+            cluster: self.key.clone(),
+            operation: format!("etcd: {method}"),
+            message: message.to_owned(),
+        }
+    }
+
     async fn request<T: DeserializeOwned>(
         &self,
-        client: &Client,
+        address: &str,
         method: &str,
         body: &Value,
     ) -> Result<T, ChildClusterError> {
+        let Some((_, client)) = self.clients.iter().find(|(of, _)| of == address) else {
+            return Err(
+                self.unreachable(method, &format!("no control plane machine has the address {address}"))
+            );
+        };
         let request = Request::post(format!("/v3/{method}"))
             .header(http::header::CONTENT_TYPE, "application/json")
             .body(body.to_string().into_bytes())

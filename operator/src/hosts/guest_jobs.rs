@@ -2,6 +2,7 @@
 
 use seedbed_guest_agent::{Guest, GuestError, Job, JobState};
 use seedbed_kubeadm::job::JobFiles;
+use seedbed_planner::machine;
 
 /// Maximum length of the log of a failed job: it has to fit into a condition and an event.
 const MAX_LOG_BYTES: usize = 900;
@@ -19,6 +20,19 @@ pub enum JobProgress {
     Failed(String),
     /// The job ended without an exit code, with the end of its log.
     Interrupted(String),
+}
+
+impl JobProgress {
+    /// Returns the state for the planner, and the log of a job that did not succeed.
+    pub fn into_parts(self) -> (machine::Job, Option<String>) {
+        match self {
+            Self::NotStarted => (machine::Job::NotStarted, None),
+            Self::Running => (machine::Job::Running, None),
+            Self::Succeeded => (machine::Job::Succeeded, None),
+            Self::Failed(log) => (machine::Job::Failed, Some(log)),
+            Self::Interrupted(log) => (machine::Job::Interrupted, Some(log)),
+        }
+    }
 }
 
 /// Creates a job with this token from rendered files.

@@ -2,7 +2,7 @@
 //! another kind.
 
 use kube::ResourceExt;
-use seedbed_crds::conditions::condition;
+use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{ClusterUpgrade, DevCluster, DevMachine, HypervisorHost, KubernetesRelease};
 
 use crate::resources::conditions::HasConditions;
@@ -16,6 +16,7 @@ pub fn of_cluster(cluster: &DevCluster) -> impl PartialEq + Send + use<> {
         cluster.metadata.deletion_timestamp.clone(),
         status.is_some_and(|s| s.initialized),
         status.and_then(|s| s.timing_profile),
+        cluster.condition(condition::READY).is_some_and(|c| c.reason == Reason::RecoveringEtcd.as_str()),
     )
 }
 

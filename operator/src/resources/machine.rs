@@ -74,3 +74,10 @@ pub fn awaits_replacement(machine: &DevMachine) -> bool {
 pub fn is_ready(machine: &DevMachine) -> bool {
     machine.condition(condition::READY).is_some_and(|ready| ready.status == "True")
 }
+
+/// Returns true if the machine was a node, and its host no longer has its disk.
+pub fn is_lost(machine: &DevMachine) -> bool {
+    machine
+        .condition(condition::INFRASTRUCTURE_READY)
+        .is_some_and(|c| c.reason == Reason::MachineLost.as_str())
+}

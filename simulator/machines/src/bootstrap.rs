@@ -256,6 +256,7 @@ impl SimulatedMachines {
             });
             guest_info::publish(disk, self.0.timers.now());
         });
+        self.start_pod_controllers(join.server, process);
         Ok(Some(manifests))
     }
 }

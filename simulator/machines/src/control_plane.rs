@@ -195,18 +195,22 @@ impl SimulatedMachines {
                 let state = machines.lock();
                 let mut clusters = state.disks.values().filter_map(|disk| disk.cluster.as_ref());
                 let is_current = clusters.any(|c| c.address == address && c.process == process);
-                (is_current, state.kubelets(address))
+                // Only one of several controller managers is the leader.
+                let leads = state.cluster_at(address).is_some_and(|cluster| cluster.process == process);
+                (is_current, leads.then(|| state.kubelets(address)))
             };
             if is_current {
                 let now = machines.0.timers.now();
                 let since = now.duration_since(renewed).unsigned_abs();
                 let renews = machines.timing().renew.is_some_and(|every| since >= every);
-                machines.with_api(address, |store, now| {
-                    pod_controllers::run_pod_controllers(store, &kubelets, now);
-                    if renews {
-                        cluster::renew_leases(store, &kubelets, now);
-                    }
-                });
+                if let Some(kubelets) = kubelets {
+                    machines.with_api(address, |store, now| {
+                        pod_controllers::run_pod_controllers(store, &kubelets, now);
+                        if renews {
+                            cluster::renew_leases(store, &kubelets, now);
+                        }
+                    });
+                }
                 machines.schedule_pod_controllers(address, process, if renews { now } else { renewed });
             }
         });

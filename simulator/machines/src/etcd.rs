@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde_json::{Value, json};
 
-use crate::machines::{SimulatedMachines, State};
+use crate::machines::{Boot, SimulatedMachines, State};
 
 /// The members of a cluster's etcd. Clones share them.
 #[derive(Debug, Clone)]
@@ -81,6 +81,29 @@ impl SimulatedMachines {
             }
             _ => Some((200, json!({}))),
         }
+    }
+
+    /// Returns the addresses of the members of the etcd behind an API server; none if the API server does not answer.
+    pub fn etcd_members(&self, api_server: Ipv4Addr) -> Option<Vec<Ipv4Addr>> {
+        self.api(api_server)?;
+        let etcd = self.lock().cluster_at(api_server)?.etcd.clone();
+        Some(etcd.lock().all.iter().map(|(_, address)| *address).collect())
+    }
+
+    /// Runs the job that makes a machine the only member of a new etcd.
+    pub(crate) fn rebuild_etcd(&self, boot: Boot, token: String, fails: bool) {
+        let rebuilt = self.with_disk(&boot, |disk| {
+            let cluster = disk.cluster.as_mut().filter(|_| disk.node.is_some())?;
+            cluster.etcd = Etcd::new(cluster.member);
+            Some(())
+        });
+        self.restart_api_server(&boot, Self::report_ready);
+        self.after(self.timing().api_server + self.timing().snapshot, move |machines| {
+            if fails || rebuilt.flatten().is_none() {
+                return machines.inject_job_failure(&boot, &token, "etcd");
+            }
+            machines.with_disk(&boot, |disk| disk.os.finish_job(&token, 0));
+        });
     }
 
     /// Returns the address of the API server of the cluster that the etcd member at an address belongs to.

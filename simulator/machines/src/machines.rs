@@ -8,6 +8,7 @@ use std::time::Duration;
 use seedbed_guest_agent::simulated::{Identity, SimulatedGuest, StartedJob};
 use seedbed_hypervisor::DomainSpec;
 use seedbed_hypervisor::in_memory::{GuestRuntime, InMemoryHypervisor};
+use seedbed_kubeadm::etcd_recovery;
 
 use crate::cluster;
 use crate::control_plane::{ApiServerListener, Cluster};
@@ -290,6 +291,9 @@ impl SimulatedMachines {
         let fails = failure.is_some();
         match upgrade {
             Some(script) => self.start_upgrade(boot, token, script, fails),
+            None if job.script.starts_with(etcd_recovery::FIRST_LINE) => {
+                self.rebuild_etcd(boot, token, fails)
+            }
             None => self.start_bootstrap(boot, job, fails),
         }
     }

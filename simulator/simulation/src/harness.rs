@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use seedbed_hypervisor::in_memory::GuestRuntime as _;
 use seedbed_simulated_apiserver::{ApiServer, Selector};
 use serde_json::Value;
 
@@ -129,4 +130,17 @@ pub fn list_in_child(env: &Environment, plural: &str) -> Vec<Value> {
         })
     };
     child_api(env).and_then(list).unwrap_or_default()
+}
+
+/// Deletes the domain and the volumes of a `DevMachine`, as a user of its host could.
+pub fn lose_machine(env: &Environment, machine: &Value) {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let host = &env.hosts()[&text(&machine["spec"]["hostRef"]["name"])];
+    host.simulated.remove_domain(&text(&machine["status"]["domainName"]));
+    for volume in host.simulated.inventory_snapshot().volumes {
+        if volume.name.contains(&text(&machine["metadata"]["uid"])) {
+            host.simulated.remove_volume(&volume.name);
+            host.machines.disk_deleted(&volume.name);
+        }
+    }
 }

@@ -117,6 +117,7 @@ matrix! {
     delete_orphaned_host_resources: ORPHANED_RESOURCES;
     install_and_remove_addon: ADDONS;
     scale_control_plane: CONTROL_PLANES;
+    recover_etcd: LOST_QUORUM;
     replace_unhealthy_machine: UNHEALTHY_MACHINE;
     stop_disconnect_and_restart_machine: OUTAGES;
     upgrade_cluster: UPGRADE;

@@ -7,6 +7,8 @@
 mod allocations;
 #[path = "regressions/hosts.rs"]
 mod hosts;
+#[path = "regressions/lost_machines.rs"]
+mod lost_machines;
 #[path = "regressions/node_cidrs.rs"]
 mod node_cidrs;
 #[path = "regressions/nodes.rs"]

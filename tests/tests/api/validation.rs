@@ -164,6 +164,18 @@ fn clusters() -> Vec<InvalidObject> {
             &["addons contains the pod network"],
         ),
         (
+            "a recovery from a worker",
+            wrong(json!({"controlPlane": {"recoverFrom": "demo-workers-0"}})),
+            &["recoverFrom must name a control plane machine"],
+        ),
+        (
+            "a manifest with values",
+            wrong(
+                json!({"addons": [{"name": "a", "manifest": "https://a.example/a.yaml", "values": {"a": 1}}]}),
+            ),
+            &["a manifest has neither chart nor values"],
+        ),
+        (
             "an unknown deletion policy",
             wrong(json!({"deletionPolicy": "Keep"})),
             &["spec.deletionPolicy", "Keep", "Retain"],
@@ -898,11 +910,11 @@ async fn changed_initialized_cluster(ctx: TestContext) {
         (json!({"hostRef": {"name": "other"}}), "spec.hostRef cannot be changed"),
         (
             json!({"controlPlane": {"machine": {"memory": "4Gi"}}}),
-            "of spec.controlPlane, only replicas can be changed",
+            "of spec.controlPlane, only replicas and recoverFrom can be changed",
         ),
         (
             json!({"controlPlane": {"machine": {"extraDisks": [{"name": "a", "size": "1Gi"}]}}}),
-            "of spec.controlPlane, only replicas can be changed",
+            "of spec.controlPlane, only replicas and recoverFrom can be changed",
         ),
         (json!({"network": {"podCIDR": "10.248.0.0/16"}}), "spec.network cannot be changed"),
         (json!({"cni": {"type": "None"}}), "spec.cni.type cannot be changed"),

@@ -7,22 +7,15 @@ use seedbed_tests::{Objects, TestContext, run_command};
 use serde_json::json;
 
 use super::environment::{
-    CHANGE_TIMEOUT, CLUSTER, child_cluster, machine_command, print_progress, seed_objects, wait_for,
+    CHANGE_TIMEOUT, CLUSTER, CONTROL_PLANE, child_cluster, machine_command, print_progress, seed_objects,
+    wait_for,
 };
 use super::workloads::{SERVER, busybox_image, containers, users_kubectl};
 
 /// Waits for the add-ons. A Service must then get an address that this machine reaches, and serve a file from a volume,
 /// also by name over HTTPS.
 pub async fn load_balancer_volume_and_ingress_work(ctx: TestContext) {
-    let seed = seed_objects(&ctx);
-    wait_for(&ctx, CHANGE_TIMEOUT, "the add-ons are installed", async || {
-        let cluster = seed.get("DevCluster", CLUSTER).await;
-        match condition(&cluster, "AddonsReady") {
-            Some(ready) if ready.status == "True" => Ok(()),
-            _ => Err(describe_conditions(&cluster)),
-        }
-    })
-    .await;
+    wait_for_addons(&ctx).await;
     let child = child_cluster(&ctx, CLUSTER).await;
     let claim = json!({
         "kind": "PersistentVolumeClaim", "metadata": {"name": "www"},
@@ -39,27 +32,10 @@ pub async fn load_balancer_volume_and_ingress_work(ctx: TestContext) {
         },
     });
     child.create(pod).await.unwrap();
-    let service = json!({
-        "kind": "Service", "metadata": {"name": "web"},
-        "spec": {
-            "type": "LoadBalancer", "selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8080}],
-        },
-    });
     let created = Instant::now();
-    child.create(service).await.unwrap();
-    let address = wait_for(&ctx, CHANGE_TIMEOUT, "the Service has an address", async || {
-        let status = child.get("Service", "web").await["status"].clone();
-        let address = status["loadBalancer"]["ingress"][0]["ip"].as_str().map(str::to_owned);
-        address.ok_or_else(|| status.to_string())
-    })
-    .await;
+    let address = create_load_balancer(&ctx, &child, "web").await;
     print_progress(&format!("{address} after {} ms", created.elapsed().as_millis()));
-    let url = format!("http://{address}/");
-    wait_for(&ctx, CHANGE_TIMEOUT, &format!("this machine reaches {url}"), async || {
-        let answer = run_command(machine_command("curl").args(["--silent", "--max-time", "5", &url]));
-        answer.and_then(|text| if text.trim() == "web" { Ok(()) } else { Err(text) })
-    })
-    .await;
+    wait_for_web_server(&ctx, &address).await;
     ingress_has_name_and_certificate(&ctx, &child).await;
     wait_for(&ctx, CHANGE_TIMEOUT, "all nodes have metrics", async || {
         let nodes = run_command(users_kubectl(&ctx).args(["top", "nodes", "--no-headers"]))?;
@@ -72,6 +48,96 @@ pub async fn load_balancer_volume_and_ingress_work(ctx: TestContext) {
         child.delete(kind, name).await;
         child.wait_until_deleted(Duration::from_mins(5), kind, name).await;
     }
+}
+
+/// Installs a manifest with text that Helm and the kubelet could mistake for variables, and removes it again.
+pub async fn manifest_is_installed_and_removed(ctx: TestContext) {
+    let (seed, child) = (seed_objects(&ctx), child_cluster(&ctx, CLUSTER).await);
+    let before = seed.get("DevCluster", CLUSTER).await["spec"]["addons"].as_array().unwrap().clone();
+    let data = json!({"text": "{{ .Values }} $$ $(VALUES)"});
+    let object = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "own"}, "data": data});
+    let addon = json!({"name": "own", "namespace": "default", "manifest": object.to_string()});
+    for (addons, expected) in [([&before[..], &[addon]].concat(), Some(data)), (before, None)] {
+        seed.patch("DevCluster", CLUSTER, &json!({"spec": {"addons": addons}})).await.unwrap();
+        wait_for_addons(&ctx).await;
+        assert_eq!(child.find("ConfigMap", "own").await.map(|found| found["data"].clone()), expected);
+    }
+}
+
+async fn wait_for_addons(ctx: &TestContext) {
+    wait_for(ctx, CHANGE_TIMEOUT, "the add-ons are installed", async || {
+        let cluster = seed_objects(ctx).get("DevCluster", CLUSTER).await;
+        match condition(&cluster, "AddonsReady") {
+            Some(ready)
+                if ready.status == "True"
+                    && cluster["metadata"]["generation"] == ready.observed_generation =>
+            {
+                Ok(())
+            }
+            _ => Err(describe_conditions(&cluster)),
+        }
+    })
+    .await;
+}
+
+/// Creates a Service for the pod `web`, and returns its address.
+async fn create_load_balancer(ctx: &TestContext, child: &Objects, name: &str) -> String {
+    let service = json!({
+        "kind": "Service", "metadata": {"name": name, "labels": {"app": "web"}},
+        "spec": {
+            "type": "LoadBalancer", "selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8080}],
+        },
+    });
+    child.create(service).await.unwrap();
+    wait_for(ctx, CHANGE_TIMEOUT, "the Service has an address", async || {
+        let status = child.get("Service", name).await["status"].clone();
+        let address = status["loadBalancer"]["ingress"][0]["ip"].as_str().map(str::to_owned);
+        address.ok_or_else(|| status.to_string())
+    })
+    .await
+}
+
+/// Waits until this machine reaches the pod `web` at the address.
+pub async fn wait_for_web_server(ctx: &TestContext, address: &str) {
+    let url = format!("http://{address}/");
+    wait_for(ctx, CHANGE_TIMEOUT, &format!("this machine reaches {url}"), async || {
+        let answer = run_command(machine_command("curl").args(["--silent", "--max-time", "5", &url]));
+        answer.and_then(|text| if text.trim() == "web" { Ok(()) } else { Err(text) })
+    })
+    .await;
+}
+
+/// Runs the pod `web` on the control plane, and returns the address of a load balancer for which this node answers.
+pub async fn load_balancer_on(ctx: &TestContext, node: &str) -> String {
+    let child = child_cluster(ctx, CLUSTER).await;
+    let pod = json!({
+        "kind": "Pod", "metadata": {"name": "web", "labels": {"app": "web"}},
+        "spec": {
+            "containers": containers(&busybox_image(&child).await, SERVER), "nodeName": CONTROL_PLANE,
+            "terminationGracePeriodSeconds": 1,
+        },
+    });
+    child.create(pod).await.unwrap();
+    // MetalLB chooses the node by a hash of its name and the address.
+    let mut addresses = Vec::new();
+    for number in 0..16 {
+        addresses.push(create_load_balancer(ctx, &child, &format!("web-{number}")).await);
+    }
+    let services = format!("--output=jsonpath={{.items[?(@.status.node=='{node}')].status.serviceName}}");
+    let address = wait_for(ctx, CHANGE_TIMEOUT, &format!("{node} answers for a Service"), async || {
+        let names = run_command(users_kubectl(ctx).args(["get", "servicel2statuses", "-A", &services]))?;
+        let number =
+            names.split_whitespace().find_map(|name| name.strip_prefix("web-")?.parse::<usize>().ok());
+        number.map(|number| addresses[number].clone()).ok_or(names)
+    })
+    .await;
+    wait_for_web_server(ctx, &address).await;
+    address
+}
+
+/// Deletes what [`load_balancer_on`] created.
+pub fn delete_load_balancers(ctx: &TestContext) {
+    run_command(users_kubectl(ctx).args(["delete", "services,pods", "--selector=app=web"])).unwrap();
 }
 
 /// Creates an Ingress for the Service, as a user does. curl must trust its certificate in the environment of `make shell`.

@@ -4,22 +4,24 @@ use seedbed_tests::objects::{condition, describe_conditions};
 use seedbed_tests::{TestContext, eventually_within, run_command};
 use serde_json::{Value, json};
 
+use super::addons;
 use super::environment::{
     CHANGE_TIMEOUT, CLUSTER, WORKER, child_cluster, list_domains, machine_command, print_progress,
     run_in_guest, seed_objects, wait_for, wait_until_ready,
 };
 use super::workloads::users_kubectl;
 
-/// Returns the guest's routes without the name of its network card, which changes when the card is attached again.
-async fn routes(ctx: &TestContext) -> Result<Vec<String>, String> {
-    let text = run_in_guest(ctx, WORKER, "/usr/sbin/ip", &["-4", "route"]).await?;
-    let is_name = |word: &&str| !word.starts_with("eth") && !word.starts_with("vnet");
-    let mut routes: Vec<String> = text
-        .lines()
-        .map(|line| line.split_whitespace().filter(is_name).collect::<Vec<_>>().join(" "))
-        .collect();
-    routes.sort();
-    Ok(routes)
+/// Waits until the worker has the routes to the pods of other nodes, and returns all routes of its network card. The route of its
+/// own pods is not among them, because it exists only while they do.
+async fn routes(ctx: &TestContext) -> String {
+    wait_for(ctx, CHANGE_TIMEOUT, "the worker has routes to other pods", async || {
+        let state =
+            run_in_guest(ctx, WORKER, "/usr/bin/systemctl", &["is-active", "seedbed-pod-network"]).await?;
+        let routes =
+            run_in_guest(ctx, WORKER, "/usr/sbin/ip", &["-4", "route", "show", "dev", "eth0"]).await?;
+        if routes.contains("10.244.") { Ok(routes) } else { Err(format!("{state}: {routes}")) }
+    })
+    .await
 }
 
 /// Changes the worker's spec, and waits until its node is no longer Ready and the status names the reason.
@@ -47,19 +49,19 @@ async fn end(ctx: &TestContext, patch: &Value) {
     wait_until_ready(ctx, CHANGE_TIMEOUT, "DevCluster", CLUSTER).await;
 }
 
-/// Isolates the worker, halts it, and cuts its power. It must come back each time, with its address and routes.
+/// Isolates the worker, halts it, and cuts its power. It must come back each time, with its address and routes. Meanwhile, the
+/// other node answers for its load balancer.
 pub async fn nodes_come_back(ctx: TestContext) {
     let domain = format!("default.{WORKER}");
     let domain_id = || ctx.env.virsh(&["domid", &domain]).unwrap();
-    let (before, first_boot) = (routes(&ctx).await.unwrap(), domain_id());
+    let (before, first_boot) = (routes(&ctx).await, domain_id());
+    let address = addons::load_balancer_on(&ctx, WORKER).await;
     cause(&ctx, json!({"network": "Isolated"}), "Isolated").await;
+    addons::wait_for_web_server(&ctx, &address).await;
     assert_eq!(domain_id(), first_boot, "the machine did not keep running");
     end(&ctx, &json!({"spec": {"network": "Connected"}})).await;
-    wait_for(&ctx, CHANGE_TIMEOUT, "the worker has its routes again", async || {
-        let found = routes(&ctx).await?;
-        if found == before { Ok(()) } else { Err(format!("found {found:?}, expected {before:?}")) }
-    })
-    .await;
+    assert_eq!(routes(&ctx).await, before);
+    addons::delete_load_balancers(&ctx);
     cause(&ctx, json!({"powerState": "Halted"}), "Halted").await;
     // systemd waits for up to 90 seconds until the processes of pods end.
     wait_for(&ctx, CHANGE_TIMEOUT, "the worker is off", async || {

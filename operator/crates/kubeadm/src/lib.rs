@@ -13,12 +13,14 @@
 //! | [`containerd`] | registry mirrors and trusted certificate authorities |
 //! | [`job`] | scripts that turn a guest into a node, and their files, such as the configuration of keepalived |
 //! | [`upgrade`] | scripts that upgrade a node or roll it back |
+//! | [`etcd_recovery`] | the script that rebuilds etcd from one member |
 
 pub mod cloudinit;
 pub mod cni;
 pub mod config;
 pub mod containerd;
 mod drop_in;
+pub mod etcd_recovery;
 pub mod job;
 pub mod patch;
 pub mod timing;

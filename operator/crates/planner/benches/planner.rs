@@ -47,6 +47,7 @@ fn ready() -> MachineObservation {
         join_token_missing: Observed::Known(false),
         node_missing: false,
         had_node: false,
+        fenced: false,
         node: Observed::Known(Some(Node {
             ready: true,
             message: String::new(),

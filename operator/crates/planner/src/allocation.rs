@@ -8,6 +8,7 @@ use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::etcd_recovery::Recovery;
 use crate::{ipam, names};
 
 /// The key in the data of the `ConfigMap`.
@@ -35,6 +36,9 @@ pub struct Allocations {
     /// Seedbed never replaces it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub initialized: bool,
+    /// The progress of `spec.controlPlane.recoverFrom`. It stays as long as the field does, so that the field acts once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<Recovery>,
 }
 
 /// The allocations of a machine.
@@ -181,6 +185,7 @@ mod tests {
             bridge: "sb0".into(),
             machines: BTreeMap::new(),
             initialized: false,
+            recovery: None,
         }
     }
 

@@ -7,6 +7,7 @@ use seedbed_mutations::mutation;
 use crate::Observed;
 use crate::control_plane;
 use crate::decision::{self, RequeueHint, stalled, unknown, wait};
+use crate::etcd_recovery::Step;
 use crate::health_check::Verdict;
 use crate::upgrade::version_target::VersionDecision;
 
@@ -68,6 +69,8 @@ pub struct ClusterObservation {
     pub desired_control_planes: usize,
     /// The control plane machines.
     pub control_planes: Vec<ControlPlaneMachine>,
+    /// The next step if etcd has no quorum or is being rebuilt.
+    pub recovery: Option<Step>,
     /// The result of `spec.machineHealthCheck`.
     pub health: Verdict,
     /// Whether the address of the API server is known.
@@ -147,7 +150,13 @@ crate::effect::effects! {
         /// Delete nodes whose machines no longer exist. They remain if the cluster's API was unreachable when
         /// the machine was deleted, or if an older snapshot was restored.
         DeleteOrphanedNodes => "deleting orphaned nodes",
-        /// Delete the `DevMachine` of a node that has not been Ready for too long.
+        /// Store the progress of `spec.controlPlane.recoverFrom`.
+        RecordRecovery => "recording the progress of the recovery of etcd",
+        /// Start the job that rebuilds etcd from the data of one member.
+        RebuildEtcd => "starting to rebuild etcd",
+        /// Delete the control plane machines that the rebuilt etcd does not have as members.
+        DeleteFencedMachines => "deleting the control plane machines of the old etcd",
+        /// Delete a `DevMachine` that is lost, or whose node has not been Ready for too long.
         ReplaceUnhealthyMachine => "replacing a machine whose node is not Ready",
         /// Create the `DevMachine` of the first control plane.
         CreateControlPlane => "creating the control plane machine",
@@ -187,6 +196,7 @@ impl Effect {
         matches!(
             self,
             Self::ScaleControlPlane
+                | Self::RecordRecovery
                 | Self::ReplaceUnhealthyMachine
                 | Self::ChangeAddons
                 | Self::CreateUpgrade
@@ -202,6 +212,7 @@ impl Effect {
             Self::RestoreAllocations
                 | Self::DeleteStaleReservations
                 | Self::DeleteOrphanedNodes
+                | Self::DeleteFencedMachines
                 | Self::CreateControlPlane
                 | Self::ScaleControlPlane
                 | Self::ReplaceUnhealthyMachine
@@ -278,6 +289,11 @@ pub fn decide(observed: &ClusterObservation) -> Decision {
     if !observed.initialized && observed.control_planes.iter().any(is_outdated) {
         return Decision::Run(Effect::ReplaceControlPlane);
     }
+    decide_maintenance(observed)
+}
+
+/// Decides the next step for a cluster that has its network, its keys and a control plane machine.
+fn decide_maintenance(observed: &ClusterObservation) -> Decision {
     if observed.endpoint_known && !observed.kubeconfig {
         return Decision::Run(Effect::WriteKubeconfig);
     }
@@ -286,6 +302,14 @@ pub fn decide(observed: &ClusterObservation) -> Decision {
     }
     if observed.missing_reservations {
         return Decision::Run(Effect::RestoreReservations);
+    }
+    // Everything below needs the cluster's API.
+    match &observed.recovery {
+        Some(Step::Record(_)) => return Decision::Run(Effect::RecordRecovery),
+        Some(Step::StartJob) => return Decision::Run(Effect::RebuildEtcd),
+        Some(Step::DeleteFenced) => return Decision::Run(Effect::DeleteFencedMachines),
+        Some(Step::Wait(wait)) => return Decision::Wait(wait.clone()),
+        None => {}
     }
     if observed.orphaned_nodes {
         return Decision::Run(Effect::DeleteOrphanedNodes);
@@ -297,7 +321,9 @@ pub fn decide(observed: &ClusterObservation) -> Decision {
     {
         return Decision::Run(Effect::ScaleControlPlane);
     }
-    if !observed.upgrading && matches!(observed.health, Verdict::Replace(_)) {
+    // An upgrade makes nodes not Ready on purpose, but would wait for a lost machine for ever.
+    if matches!((&observed.health, observed.upgrading), (Verdict::Lost(_), _) | (Verdict::Replace(_), false))
+    {
         return Decision::Run(Effect::ReplaceUnhealthyMachine);
     }
     // An upgrade restarts the API server, which interrupts Helm.
@@ -425,6 +451,7 @@ mod tests {
             initialized: false,
             initialized_persisted: false,
             desired_control_planes: 1,
+            recovery: None,
             health: Verdict::Healthy,
             upgrading: false,
             control_planes: Vec::new(),

@@ -1,4 +1,4 @@
-//! Decides which machine is replaced because its node has not been Ready for too long.
+//! Decides which machine is replaced because it is lost, or because its node has not been Ready for too long.
 
 use jiff::SignedDuration;
 use seedbed_crds::MachineHealthCheck;
@@ -7,6 +7,7 @@ use crate::node_pool;
 
 /// A machine of a cluster, as the health check sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct CheckedMachine {
     /// The name of the machine.
     pub name: String,
@@ -16,6 +17,8 @@ pub struct CheckedMachine {
     pub ready: bool,
     /// Whether the machine is being deleted.
     pub deleting: bool,
+    /// Whether the machine's disk no longer exists.
+    pub lost: bool,
     /// How long the machine has been running without a Ready node. `None` if its node is Ready or unknown, and if a user
     /// halted, suspended or isolated the machine.
     pub not_ready_for: Option<SignedDuration>,
@@ -29,39 +32,58 @@ pub enum Verdict {
     Healthy,
     /// A node is not Ready. Its machine is replaced if that does not change within this time.
     Due(SignedDuration),
-    /// The machine with this name has to be replaced.
+    /// The machine with this name has to be replaced, because it is lost.
+    Lost(String),
+    /// The machine with this name has to be replaced, because its node is not Ready.
     Replace(String),
     /// Machines are unhealthy, but cannot be replaced. The value says why.
     Blocked(String),
 }
 
-/// Checks the machines of a cluster.
-pub fn check(settings: &MachineHealthCheck, machines: &[CheckedMachine]) -> Verdict {
-    let timeout = SignedDuration::from_secs(settings.node_not_ready_seconds);
-    let not_ready = machines.iter().filter(|machine| !machine.deleting);
-    let not_ready = not_ready.filter_map(|machine| Some((machine, machine.not_ready_for?)));
-    let (unhealthy, waiting): (Vec<_>, Vec<_>) = not_ready.partition(|(_, since)| *since >= timeout);
+/// Checks the machines of a cluster whose API responds. Without settings, only lost machines are unhealthy.
+pub fn check(settings: Option<&MachineHealthCheck>, machines: &[CheckedMachine]) -> Verdict {
+    let time_left = |machine: &CheckedMachine| {
+        Some(SignedDuration::from_secs(settings?.node_not_ready_seconds) - machine.not_ready_for?)
+    };
+    let (mut unhealthy, others): (Vec<_>, Vec<_>) = machines
+        .iter()
+        .filter(|machine| !machine.deleting)
+        .partition(|machine| machine.lost || time_left(machine).is_some_and(|left| !left.is_positive()));
     if unhealthy.is_empty() {
-        let next = waiting.iter().map(|(_, since)| timeout - *since).min();
-        return next.map_or(Verdict::Healthy, Verdict::Due);
+        return others.into_iter().filter_map(time_left).min().map_or(Verdict::Healthy, Verdict::Due);
     }
-    let names = || unhealthy.iter().map(|(machine, _)| machine.name.as_str()).collect::<Vec<_>>().join(", ");
+    unhealthy.sort_by_key(|machine| !machine.lost);
+    let names = || unhealthy.iter().map(|machine| machine.name.as_str()).collect::<Vec<_>>().join(", ");
     let total = u32::try_from(machines.len()).unwrap_or(u32::MAX);
-    let maximum = node_pool::resolve(&settings.max_unhealthy, total, false) as usize;
-    if unhealthy.len() > maximum {
+    let maximum =
+        settings.map_or(total, |settings| node_pool::resolve(&settings.max_unhealthy, total, false));
+    if unhealthy.len() > maximum as usize {
         return Verdict::Blocked(format!(
             "spec.machineHealthCheck replaces none of {}, because maxUnhealthy allows {maximum}: correct the cause, or increase it",
             names()
         ));
     }
-    let replaceable = |machine: &CheckedMachine| !machine.control_plane || keeps_quorum(machines);
-    match unhealthy.iter().find(|(machine, _)| replaceable(machine)) {
-        Some((machine, _)) => Verdict::Replace(machine.name.clone()),
+    let is_replaceable = |machine: &CheckedMachine| match (machine.control_plane, machine.lost) {
+        (false, _) => true,
+        (true, false) => keeps_quorum(machines),
+        (true, true) => can_drop_lost_member(machines),
+    };
+    match unhealthy.iter().find(|machine| is_replaceable(machine)) {
+        Some(machine) if machine.lost => Verdict::Lost(machine.name.clone()),
+        Some(machine) => Verdict::Replace(machine.name.clone()),
         None => Verdict::Blocked(format!(
-            "spec.machineHealthCheck does not replace {}, because a majority of the control planes has to be Ready, and none of them being deleted",
+            "the operator does not replace {}, because a majority of the control planes has to be Ready, and none of them being deleted",
             names()
         )),
     }
+}
+
+/// Returns true if a majority of the control planes has its data, and no other lost one is being replaced. A lost member never
+/// votes again, and the deletion of a working one may be waiting for its removal.
+fn can_drop_lost_member(machines: &[CheckedMachine]) -> bool {
+    let control_planes = || machines.iter().filter(|machine| machine.control_plane);
+    let lost = || control_planes().filter(|machine| machine.lost);
+    lost().count() * 2 < control_planes().count() && !lost().any(|machine| machine.deleting)
 }
 
 /// Returns true if etcd has a quorum without the machines that are not Ready, and no control plane is being replaced.
@@ -79,13 +101,14 @@ mod tests {
     use super::*;
 
     /// Returns one machine for each character. Upper case belongs to the control plane: `r` is Ready, `n` has not been Ready
-    /// for ten minutes and `s` for one, `h` was halted, and `d` is being deleted.
+    /// for ten minutes and `s` for one, `h` was halted, `x` is lost, and `d` is being deleted.
     fn machines(states: &str) -> Vec<CheckedMachine> {
         let machine = |(index, state): (usize, char)| CheckedMachine {
             name: format!("m{index}"),
             control_plane: state.is_uppercase(),
             ready: state.eq_ignore_ascii_case(&'r'),
             deleting: state.eq_ignore_ascii_case(&'d'),
+            lost: state.eq_ignore_ascii_case(&'x'),
             not_ready_for: match state.to_ascii_lowercase() {
                 'n' | 'd' => Some(SignedDuration::from_mins(10)),
                 's' => Some(SignedDuration::from_mins(1)),
@@ -96,7 +119,7 @@ mod tests {
     }
 
     fn check_with(states: &str, max_unhealthy: IntOrPercent) -> Verdict {
-        check(&MachineHealthCheck { node_not_ready_seconds: 300, max_unhealthy }, &machines(states))
+        check(Some(&MachineHealthCheck { node_not_ready_seconds: 300, max_unhealthy }), &machines(states))
     }
 
     fn replaces(name: &str) -> Verdict {
@@ -121,6 +144,15 @@ mod tests {
     fn control_plane_that_etcd_needs_is_kept(#[case] states: &str) {
         let Verdict::Blocked(why) = check_with(states, IntOrPercent::Int(1)) else { panic!("{states}") };
         assert!(why.contains("majority of the control planes"), "{why}");
+    }
+
+    #[test]
+    fn lost_machines_need_no_settings_but_obey_them() {
+        assert_eq!(check(None, &machines("Rnr")), Verdict::Healthy);
+        assert_eq!(check(None, &machines("Rxx")), Verdict::Lost("m1".into()));
+        assert_eq!(check(None, &machines("RDX")), Verdict::Lost("m2".into()));
+        assert!(matches!(check(None, &machines("Xr")), Verdict::Blocked(_)));
+        assert!(matches!(check_with("Rxx", IntOrPercent::Int(1)), Verdict::Blocked(_)));
     }
 
     #[test]

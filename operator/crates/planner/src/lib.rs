@@ -13,6 +13,7 @@ pub mod control_plane;
 pub mod decision;
 pub mod effect;
 pub mod etcd;
+pub mod etcd_recovery;
 pub mod health_check;
 pub mod ipam;
 pub mod machine;
@@ -21,6 +22,7 @@ pub mod names;
 pub mod node_pool;
 mod observed;
 pub mod pod_network;
+pub mod quorum;
 pub mod upgrade;
 
 pub use observed::Observed;

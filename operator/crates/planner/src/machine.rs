@@ -154,6 +154,8 @@ pub struct MachineObservation {
     pub role: MachineRole,
     /// Whether `spec.paused` of the cluster is set.
     pub paused: bool,
+    /// Whether the machine must not run, because etcd is rebuilt without it.
+    pub fenced: bool,
     /// The power state in the machine's spec.
     pub desired_power: DesiredPowerState,
     /// The network connection in the machine's spec.
@@ -296,12 +298,25 @@ pub fn decide(observed: &MachineObservation) -> Decision {
         return wait(Reason::Paused, "spec.paused of the DevCluster is true", RequeueHint::Resync);
     }
     let domain = known!(observed.domain, Reason::HostUnreachable);
+    let has_joined = observed.attempt.is_some_and(|attempt| attempt.phase == BootstrapPhase::Succeeded);
     match domain {
         Some(Domain { foreign_owner: Some(whose), .. }) => stalled(
             Reason::NameConflict,
             format!(
                 "the host has a domain of the same name that does not belong to this machine ({whose}): give the cluster or pool of this machine another name, or delete the domain if nobody needs it"
             ),
+        ),
+        // With a new disk, the machine would never be its node again.
+        _ if has_joined && observed.root_volume == Observed::Known(false) => wait(
+            Reason::MachineLost,
+            "the host no longer has the machine's disk, so the machine has to be replaced",
+            RequeueHint::Later,
+        ),
+        _ if observed.fenced && is_on(&observed.domain) => Decision::Run(Effect::PowerOff),
+        _ if observed.fenced => wait(
+            Reason::RecoveringEtcd,
+            "powered off, because spec.controlPlane.recoverFrom of the DevCluster names another machine",
+            RequeueHint::Later,
         ),
         Some(domain) => power::decide(observed, domain),
         None => decide_provisioning(observed),
@@ -481,7 +496,9 @@ pub struct MachineDeletion {
     pub cluster_deleting: bool,
     /// Whether the virtual machine is retained.
     pub retain: bool,
-    /// Whether a user halted, suspended or isolated the machine. Its pods cannot be evicted then.
+    /// Whether the machine must not run, because etcd is rebuilt without it.
+    pub fenced: bool,
+    /// Whether the machine is lost or fenced, or a user halted, suspended or isolated it. Its pods cannot be evicted then.
     pub has_outage: bool,
     /// The machine's node. `None` if the control plane was never initialized.
     pub node: Observed<Option<Node>>,
@@ -520,6 +537,9 @@ pub fn decide_deletion(observed: &MachineDeletion) -> Decision {
             Some(Domain { foreign_owner: None, .. }) => Decision::Run(Effect::Disown),
             _ => Decision::Run(Effect::RemoveFinalizer),
         };
+    }
+    if observed.fenced && is_on(&observed.domain) {
+        return Decision::Run(Effect::PowerOff);
     }
     if observed.may_be_node && !observed.cluster_deleting {
         let removal = decide_node_removal(observed);
@@ -570,6 +590,11 @@ pub fn decide_deletion(observed: &MachineDeletion) -> Decision {
         return Decision::Run(Effect::Deallocate);
     }
     Decision::Run(Effect::RemoveFinalizer)
+}
+
+/// Returns true if the machine is known to have a domain that is not off.
+fn is_on(domain: &Observed<Option<Domain>>) -> bool {
+    matches!(domain, Observed::Known(Some(Domain { power, foreign_owner: None, .. })) if *power != Power::Off)
 }
 
 /// Returns the next effect until the machine runs; none if it runs or does not exist.

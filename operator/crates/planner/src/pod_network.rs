@@ -54,6 +54,7 @@ pub fn addon(cni: &Cni, cluster: ClusterAddresses<'_>) -> Option<Addon> {
         ),
     };
     Some(Addon {
+        manifest: None,
         name: name.to_owned(),
         chart: chart.map(str::to_owned),
         version: version.map(str::to_owned),

@@ -150,7 +150,9 @@ pub async fn execute(scope: &ClusterScope, ctx: &ControllerContext) -> Result<()
             let desired = desired(&scope.cluster, version).into_iter().find(|addon| addon.name == name);
             if let (Some(addon), Some(desired)) = (find_addon(scope, &name), desired) {
                 let node_cidr = &stored.allocations.node_cidr;
-                child.create_job(&child::install_addon(&addon, &desired.revision, node_cidr)).await?;
+                let containerd = scope.cluster.spec.containerd.as_ref();
+                let proxy = scope.plan.as_ref().and_then(|plan| plan.containerd(containerd).proxy);
+                child.create_job(&child::install_addon(&addon, &desired.revision, node_cidr, proxy)).await?;
             }
         }
         Some(AddonAction::Remove(name)) => {

@@ -14,10 +14,11 @@ use seedbed_hypervisor::{NetworkSpec, Owner, WildcardDomain};
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::Effect;
 use seedbed_planner::control_plane::{self, Change};
+use seedbed_planner::etcd_recovery::Step;
 use seedbed_planner::{ipam, machine_template, names};
 
 use super::scope::{self, ClusterScope};
-use super::{addons, health_check, lost_allocations, observe, orphaned_nodes, upgrades};
+use super::{addons, etcd_recovery, health_check, lost_allocations, observe, orphaned_nodes, upgrades};
 use crate::cluster_state::{allocations, secrets, upgrade_journal};
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
@@ -25,9 +26,10 @@ use crate::reconcile::delete::delete;
 use crate::reconcile::{ControllerContext, file_contents, finalizer};
 use crate::resources::{machine, worker_version};
 
-/// Executes the effect.
+/// Executes the effect. `recovery` contains the details of the effects that recover etcd.
 pub async fn execute(
     effect: Effect,
+    recovery: Option<&Step>,
     scope: &ClusterScope,
     ctx: &ControllerContext,
 ) -> Result<(), ReconcileError> {
@@ -48,6 +50,9 @@ pub async fn execute(
         Effect::RestoreReservations => restore_reservations(scope, ctx).await,
         Effect::CreateControlPlane => create_control_plane(scope, 0, &cluster.spec.version, ctx).await,
         Effect::ScaleControlPlane => scale_control_plane(scope, ctx).await,
+        Effect::RecordRecovery | Effect::RebuildEtcd | Effect::DeleteFencedMachines => {
+            etcd_recovery::execute(recovery, scope, ctx).await
+        }
         Effect::ReplaceUnhealthyMachine => health_check::replace(scope, ctx).await,
         Effect::ReplaceControlPlane => delete_machines(&scope.control_planes(), ctx).await,
         Effect::DeleteOrphanedNodes => orphaned_nodes::delete(scope, ctx).await,
@@ -120,6 +125,7 @@ async fn allocate(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), R
         bridge: names::bridge(&metadata::uid(&scope.cluster)),
         machines: BTreeMap::new(),
         initialized: false,
+        recovery: None,
     };
     // The API server may execute the request even if its response is lost.
     host_cidrs.reserve(&metadata::uid(&scope.cluster), allocations.node_cidr, ctx.clock.elapsed());

@@ -1,4 +1,4 @@
-//! Replaces machines whose nodes are not Ready, as `spec.machineHealthCheck` requires.
+//! Replaces machines that are lost, and those whose nodes are not Ready, as `spec.machineHealthCheck` requires.
 
 use std::sync::Arc;
 
@@ -21,33 +21,36 @@ use crate::reconcile::delete::delete;
 use crate::resources::conditions::HasConditions;
 use crate::resources::machine;
 
-/// Checks the machines. All are healthy if the cluster has no health check, or if its API does not respond.
+/// Checks the machines. All are healthy if the cluster's API does not respond.
 pub fn check(scope: &ClusterScope, now: Timestamp) -> Verdict {
-    let (Some(settings), Some(nodes)) = (&scope.cluster.spec.machine_health_check, scope.view.nodes.known())
-    else {
+    let Some(nodes) = scope.view.nodes.known() else {
         return Verdict::Healthy;
     };
     let machines: Vec<_> =
         scope.machines.iter().map(|machine| checked_machine(machine, nodes, now)).collect();
-    health_check::check(settings, &machines)
+    health_check::check(scope.cluster.spec.machine_health_check.as_ref(), &machines)
 }
 
 /// Deletes the `DevMachine` that has to be replaced. Its pool or the cluster creates another one.
 pub async fn replace(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    let Verdict::Replace(name) = check(scope, ctx.clock.now()) else { return Ok(()) };
+    let (Verdict::Replace(name) | Verdict::Lost(name)) = check(scope, ctx.clock.now()) else { return Ok(()) };
     let Some(machine) = scope.machines.iter().find(|machine| machine.name_any() == name) else {
         return Ok(());
     };
-    // The watches can be late: an upgrade may have started, and the kubelet may have recovered.
+    // The watches can be late: etcd may have lost its quorum, an upgrade may have started, and the kubelet may have recovered.
     let Some(child) = &scope.child else { return Ok(()) };
-    if upgrade_journal::is_locked(&ctx.client, &scope.cluster).await? {
+    let node = child.get_node(&name).await?;
+    let cause = if machine::is_lost(machine) {
+        "the host no longer has its disk"
+    } else if node.is_none_or(|node| nodes::is_ready(&node))
+        || upgrade_journal::is_locked(&ctx.client, &scope.cluster).await?
+    {
         return Ok(());
-    }
-    if child.get_node(&name).await?.is_none_or(|node| nodes::is_ready(&node)) {
-        return Ok(());
-    }
+    } else {
+        "its node has not been Ready for too long"
+    };
     delete(&ctx.client, machine).await?;
-    let message = format!("replacing machine {name}, because its node has not been Ready for too long");
+    let message = format!("replacing machine {name}, because {cause}");
     ctx.events.publish(&scope.cluster, EventType::Warning, "MachineUnhealthy", "Replace", message).await;
     Ok(())
 }
@@ -59,6 +62,7 @@ fn checked_machine(machine: &DevMachine, nodes: &[Arc<Node>], now: Timestamp) ->
         control_plane: machine.spec.role == MachineRole::ControlPlane,
         ready: machine::is_ready(machine),
         deleting: machine.metadata.deletion_timestamp.is_some(),
+        lost: machine::is_lost(machine),
         not_ready_for: node.filter(|_| is_checked).and_then(|node| not_ready_for(machine, node, now)),
         name: metadata::name(machine),
     }

@@ -67,6 +67,7 @@ fn with_reserved_addresses(
     let mut all = match (found, network.and_then(|network| network.cidr)) {
         (Some(found), _) => found.clone(),
         (None, Some(node_cidr)) => Allocations {
+            recovery: None,
             node_cidr,
             bridge: names::bridge(&uid),
             machines: BTreeMap::new(),

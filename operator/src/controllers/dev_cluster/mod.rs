@@ -2,6 +2,7 @@
 //! to it.
 
 mod addons;
+mod etcd_recovery;
 mod execute;
 mod health_check;
 mod lost_allocations;
@@ -96,7 +97,7 @@ async fn reconcile_normal(
         Ok(observed) => observed,
         Err(error) => return report_failure(api, &scope.cluster, OBSERVATION, error, ctx).await,
     };
-    let execute = |effect| execute::execute(effect, scope, ctx);
+    let execute = |effect| execute::execute(effect, observed.recovery.as_ref(), scope, ctx);
     let (decision, (), error) =
         execute_decision(cluster::decide(&observed), &scope.cluster, ctx, execute).await;
     let pools = ctx.caches.pools_of_cluster(&scope.cluster);
@@ -138,7 +139,7 @@ async fn reconcile_delete(
         let note = "retained machines, volumes, network and Secrets; Seedbed no longer manages them";
         ctx.events.publish(cluster, EventType::Normal, "Retained", "Delete", note).await;
     }
-    let execute = |effect| execute::execute(effect, scope, ctx);
+    let execute = |effect| execute::execute(effect, None, scope, ctx);
     let (decision, (), error) = execute_decision(decision, cluster, ctx, execute).await;
     if is_last && error.is_none() {
         return Ok(Action::await_change());

@@ -16,7 +16,7 @@ use seedbed_planner::{Observed, ipam, machine_template};
 
 use super::addons::ObservedAddons;
 use super::scope::{self, ClusterScope};
-use super::{addons, health_check, lost_allocations, orphaned_nodes, upgrades};
+use super::{addons, etcd_recovery, health_check, lost_allocations, orphaned_nodes, upgrades};
 use crate::cache::ObjectCaches;
 use crate::cluster_state::access::api_server_address;
 use crate::cluster_state::allocations::StoredAllocations;
@@ -96,6 +96,7 @@ pub async fn observe(
                 ..control_plane_machine(machine)
             })
             .collect(),
+        recovery: etcd_recovery::next_step(scope, ctx).await?,
         health: health_check::check(scope, ctx.clock.now()),
         endpoint_known: api_server.is_some(),
         addons_outdated: addons::next_action(scope, addons).is_some(),

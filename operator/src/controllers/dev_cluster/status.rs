@@ -7,9 +7,11 @@ use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
     ControlPlaneStatus, DevCluster, DevClusterStatus, DevMachine, MachineRole, NetworkStatus, NodePool,
 };
-use seedbed_planner::cluster::{ClusterObservation, Decision};
+use seedbed_planner::cluster::{ClusterObservation, Decision, Effect};
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
 use seedbed_planner::decision::Wait;
+use seedbed_planner::effect::Effect as _;
+use seedbed_planner::etcd_recovery::Step;
 use seedbed_planner::health_check::Verdict;
 use seedbed_planner::machine::Outage;
 use seedbed_planner::upgrade::version_target::VersionDecision;
@@ -56,7 +58,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
         release(scope),
         network(observed, decision),
         initialization(scope, initialized),
-        control_plane(scope, initialized),
+        control_plane(scope, observed, initialized),
         worker_nodes(&workers, desired_workers, pools),
         dns(scope, initialized),
         network_policy(scope, addons),
@@ -168,8 +170,14 @@ fn with_summary(cluster: &DevCluster, summary: &ReadySummary, now: Timestamp) ->
 fn summary(decision: &Decision, updates: &[ConditionUpdate], initialized: bool) -> ReadySummary {
     match decision {
         Decision::Wait(wait) if wait.stalled => ReadySummary::Stalled(wait.reason, wait.message.clone()),
-        Decision::Wait(wait) if wait.reason == Reason::Paused => {
+        Decision::Wait(wait) if [Reason::Paused, Reason::EtcdQuorumLost].contains(&wait.reason) => {
             ReadySummary::Degraded(wait.reason, wait.message.clone())
+        }
+        Decision::Wait(wait) if wait.reason == Reason::RecoveringEtcd => {
+            ReadySummary::Progressing(wait.reason, wait.message.clone())
+        }
+        Decision::Run(effect @ (Effect::RebuildEtcd | Effect::DeleteFencedMachines)) => {
+            ReadySummary::Progressing(Reason::RecoveringEtcd, effect.describe().to_owned())
         }
         Decision::Wait(wait) => ReadySummary::Unknown(wait.reason, wait.message.clone()),
         Decision::Run(effect) if !effect.keeps_cluster() => ReadySummary::Progressing(
@@ -228,6 +236,7 @@ fn summary_conditions(summary: &ReadySummary, updates: &[ConditionUpdate]) -> Ve
 fn phase(summary: &ReadySummary, initialized: bool) -> &'static str {
     match summary {
         ReadySummary::Progressing(Reason::Deleting, _) => "Deleting",
+        ReadySummary::Progressing(Reason::RecoveringEtcd, _) => "Recovering",
         ReadySummary::Progressing(..) if !initialized => "Provisioning",
         other => other.phase(),
     }
@@ -325,7 +334,7 @@ fn from_machine(type_: &'static str, machine: &DevMachine) -> ConditionUpdate {
     }
 }
 
-fn control_plane(scope: &ClusterScope, initialized: bool) -> ConditionUpdate {
+fn control_plane(scope: &ClusterScope, observed: &ClusterObservation, initialized: bool) -> ConditionUpdate {
     let type_ = condition::CONTROL_PLANE_READY;
     if !initialized {
         return ConditionUpdate::new(
@@ -334,6 +343,9 @@ fn control_plane(scope: &ClusterScope, initialized: bool) -> ConditionUpdate {
             Reason::NotInitialized,
             "the control plane is not initialized yet",
         );
+    }
+    if let Some(Step::Wait(wait)) = &observed.recovery {
+        return ConditionUpdate::new(type_, false, wait.reason, wait.message.clone());
     }
     let machines = scope.control_planes();
     let has_outage = |machine: &&&DevMachine| Outage::of(&machine.spec).is_some();
@@ -627,6 +639,7 @@ mod tests {
             initialized: true,
             initialized_persisted: true,
             desired_control_planes: 1,
+            recovery: None,
             health: Verdict::Healthy,
             upgrading: false,
             control_planes: vec![ControlPlaneMachine {

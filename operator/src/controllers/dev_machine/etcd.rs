@@ -31,7 +31,7 @@ pub async fn observe(
     if !others.iter().any(|other| machine::is_bootstrapped(other)) {
         let joins = others.iter().find(|other| other.metadata.deletion_timestamp.is_none());
         // Without others, the user deletes the cluster's data with the machine.
-        return Observed::Known(match joins.filter(|_| machine::is_bootstrapped(&scope.machine)) {
+        return Observed::Known(match joins.filter(|_| scope.joins()) {
             Some(other) => Membership::Needed(format!(
                 "only this machine has the cluster's data until {} has joined; to delete the data, too, delete the DevCluster",
                 metadata::name(*other)
@@ -66,8 +66,19 @@ pub async fn leave(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), 
     remove(scope, ctx).await
 }
 
+/// Removes what an earlier attempt, or an earlier machine with this address, left in the cluster: a member without data, and a
+/// node whose name kubeadm would refuse.
+pub async fn prepare_join(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
+    if let Some(child) = &scope.child
+        && let Some(node) = child.get_node(&scope.name()).await?
+    {
+        child.delete_node(&scope.name(), &metadata::uid(&node)).await?;
+    }
+    remove(scope, ctx).await
+}
+
 /// Removes the machine from the members. It is no error if it is not a member.
-pub async fn remove(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
+async fn remove(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
     let Some(address) = scope.allocation().map(|allocation| allocation.ip.to_string()) else {
         return Ok(());
     };

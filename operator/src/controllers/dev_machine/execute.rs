@@ -345,8 +345,7 @@ async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), 
     }
     let files = match scope.machine.spec.role {
         MachineRole::ControlPlane if scope.joins() => {
-            // An earlier attempt, or an earlier machine with this address, may have left a member without data.
-            etcd::remove(scope, ctx).await?;
+            etcd::prepare_join(scope, ctx).await?;
             plan.join_control_plane(&keys, token, &contents)
         }
         MachineRole::ControlPlane => plan.init(&keys, token, &contents),

@@ -16,7 +16,7 @@ use super::scope::MachineScope;
 use super::{etcd, join};
 use crate::child::nodes;
 use crate::hosts::capacity::{host_capacity, resource_request};
-use crate::hosts::guest_jobs::{JobProgress, job_progress};
+use crate::hosts::guest_jobs::job_progress;
 use crate::hosts::releases;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
@@ -39,6 +39,8 @@ pub struct StatusDetails {
     pub domain: Option<DomainInfo>,
     /// Whether the host responded.
     pub host_responded: bool,
+    /// Whether a machine that is being deleted was a node, and no longer exists on the host.
+    pub lost: bool,
     /// The node.
     pub node: Option<Node>,
     /// Why it is unknown whether the node exists.
@@ -147,6 +149,7 @@ pub async fn observe(
     let mut observed = MachineObservation {
         role: scope.machine.spec.role,
         paused: scope.cluster.spec.paused,
+        fenced: scope.is_fenced(),
         desired_power: scope.machine.spec.power_state,
         desired_connection: scope.machine.spec.network,
         restart: requested_restart(&scope.machine),
@@ -185,6 +188,11 @@ pub async fn observe(
         {
             observe_running(scope, ctx, now, &mut observed, &mut details).await;
         }
+        Observed::Known(Some(Domain { power: Power::Off, .. }))
+            if machine::is_bootstrapped(&scope.machine) =>
+        {
+            observed.root_volume = has_root_volume(scope).await;
+        }
         _ => {}
     }
     if machine::is_bootstrapped(&scope.machine) && observed.node == Observed::Unknown(not_observed()) {
@@ -214,8 +222,8 @@ async fn observe_provisioning(
     if observed.address.is_none() {
         observed.capacity = check_capacity(scope, ctx).await;
     }
-    let [root, cidata] = scope.volumes();
-    observed.root_volume = Observed::from(scope.hypervisor.volume(&root).await).map(|v| v.is_some());
+    let [_, cidata] = scope.volumes();
+    observed.root_volume = has_root_volume(scope).await;
     let extra: Vec<_> = scope.extra_disks().into_iter().map(|(_, volume)| volume).collect();
     observed.extra_volumes = count_volumes(scope, &extra).await.map(|found| found == extra.len());
     observed.cidata_volume =
@@ -224,6 +232,11 @@ async fn observe_provisioning(
         None => Observed::Known(Err(scope.missing_release())),
         Some(release) => releases::check_guest_image(release, &scope.host, scope.hypervisor.as_ref()).await,
     };
+}
+
+async fn has_root_volume(scope: &MachineScope) -> Observed<bool> {
+    let [root, _] = scope.volumes();
+    Observed::from(scope.hypervisor.volume(&root).await).map(|volume| volume.is_some())
 }
 
 async fn observe_running(
@@ -325,19 +338,9 @@ async fn job(scope: &MachineScope, attempt: i32, details: &mut StatusDetails) ->
             return Observed::Unknown(why);
         }
     };
-    Observed::Known(match found {
-        JobProgress::NotStarted => Job::NotStarted,
-        JobProgress::Running => Job::Running,
-        JobProgress::Succeeded => Job::Succeeded,
-        JobProgress::Failed(log) => {
-            details.job_log = Some(log);
-            Job::Failed
-        }
-        JobProgress::Interrupted(log) => {
-            details.job_log = Some(log);
-            Job::Interrupted
-        }
-    })
+    let (job, log) = found.into_parts();
+    details.job_log = log;
+    Observed::Known(job)
 }
 
 /// Returns the restart that a user requested with an annotation.
@@ -436,11 +439,20 @@ pub async fn observe_deletion(
     };
     details.drain = drain.known().cloned();
     let node_blocked = details.node.as_ref().and_then(|node| blocked_by_finalizers("Node", &node.metadata));
+    let is_lost = match &domain {
+        Observed::Known(None) => true,
+        Observed::Known(Some(Domain { power: Power::Off, .. })) => {
+            has_root_volume(scope).await == Observed::Known(false)
+        }
+        _ => false,
+    };
+    details.lost = is_lost && machine::is_bootstrapped(&scope.machine) && !cluster_deleting;
     let observed = MachineDeletion {
         paused: scope.cluster.spec.paused,
         cluster_deleting,
         retain,
-        has_outage: Outage::of(&scope.machine.spec).is_some(),
+        fenced: scope.is_fenced(),
+        has_outage: is_lost || scope.is_fenced() || Outage::of(&scope.machine.spec).is_some(),
         node,
         node_blocked,
         may_be_node,

@@ -112,6 +112,12 @@ impl MachineScope {
         self.machine.spec.role == MachineRole::Worker || is_initialized(&self.cluster, self.allocations())
     }
 
+    /// Returns true if the machine must not run, because etcd is rebuilt without it.
+    pub fn is_fenced(&self) -> bool {
+        let recovery = self.allocations().and_then(|allocations| allocations.recovery.as_ref());
+        recovery.is_some_and(|recovery| recovery.fenced.contains(&metadata::uid(&self.machine)))
+    }
+
     /// Returns the token of its kubeadm job in the guest, for that attempt.
     pub fn token(&self, attempt: i32) -> String {
         let version = self.machine.metadata.resource_version.clone();

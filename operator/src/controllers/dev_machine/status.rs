@@ -150,6 +150,8 @@ fn phase(summary: &ReadySummary, decision: &Decision) -> &'static str {
             Reason::Provisioning => "Provisioning",
             Reason::WaitingForGuest => "Booting",
             Reason::ShuttingDown => "Stopping",
+            Reason::MachineLost => "Lost",
+            Reason::RecoveringEtcd => "Fenced",
             Reason::Isolated => "Isolated",
             Reason::Suspended => "Suspended",
             Reason::WaitingForControlPlane => "Waiting",
@@ -171,10 +173,15 @@ fn infrastructure(
     let type_ = condition::INFRASTRUCTURE_READY;
     match (&details.domain, decision) {
         (_, Decision::Wait(wait))
-            if wait.reason == Reason::NameConflict || wait.reason == Reason::HostUnreachable =>
+            if [Reason::NameConflict, Reason::HostUnreachable, Reason::MachineLost]
+                .contains(&wait.reason) =>
         {
             let status = if wait.unknown { Status::Unknown } else { Status::False };
             ConditionUpdate::new(type_, status, wait.reason, wait.message.clone())
+        }
+        // The cluster has to know that this member of etcd will not come back.
+        (_, Decision::Wait(_)) if details.lost => {
+            ConditionUpdate::new(type_, false, Reason::MachineLost, "the host no longer has the machine")
         }
         // An isolated machine is running.
         (Some(_), Decision::Wait(wait)) if Outage::is_reason(wait.reason) => {

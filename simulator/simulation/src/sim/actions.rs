@@ -68,6 +68,14 @@ impl SimulationRun {
                 let spec = json!({"controlPlane": {"replicas": replicas}});
                 let _ = env.patch_spec("DevCluster", CLUSTERS[*cluster], &spec);
             }
+            Action::SetHealthCheck(cluster, seconds) => {
+                let spec =
+                    json!({"machineHealthCheck": {"nodeNotReadySeconds": seconds, "maxUnhealthy": "100%"}});
+                let _ = env.patch_spec("DevCluster", CLUSTERS[*cluster], &spec);
+            }
+            Action::RecoverEtcd(cluster) => {
+                self.recover_etcd(&env.get("DevCluster", CLUSTERS[*cluster]).unwrap_or_default());
+            }
             Action::SetPaused(cluster, paused) => {
                 let _ = env.patch_spec("DevCluster", CLUSTERS[*cluster], &json!({"paused": paused}));
             }
@@ -352,6 +360,14 @@ impl SimulationRun {
             Action::RebootHost(which, networks) => self.nth_host(*which).1.simulated.reboot(*networks),
             Action::CutPower(which) => {
                 self.with_domain(*which, |host, domain| host.simulated.cut_power(domain));
+            }
+            Action::LoseMachine(which) => {
+                let machine = self.nth_machine(*which).and_then(|name| self.env.get("DevMachine", &name));
+                if let Some(machine) = machine.filter(|m| m["status"]["bootstrap"]["phase"] == "Succeeded") {
+                    self.env.note(&format!("    machine {}", machine["metadata"]["name"]));
+                    self.invariants.set_lost(uid(&machine));
+                    crate::harness::lose_machine(&self.env, &machine);
+                }
             }
             Action::CrashMachine(which) => {
                 self.with_domain(*which, |host, domain| host.simulated.crash(domain));

@@ -38,6 +38,7 @@ impl SimulationRun {
             self.advance_time(Duration::try_from(left).unwrap_or_default() + CHECK_INTERVAL).await;
         }
         for cluster in self.env.list("DevCluster") {
+            self.invariants.check_members(&cluster);
             for restore in self.restores_of(&cluster) {
                 self.env.note(&format!("    restored: {restore:?}"));
             }

@@ -62,6 +62,12 @@ pub(crate) enum Action {
     ResizeControlPlane(usize, u64),
     /// Sets the number of control planes to 1, 3 or 5.
     ScaleControlPlane(usize, u64),
+    /// Sets `spec.machineHealthCheck` with this timeout in seconds.
+    SetHealthCheck(usize, u64),
+    /// Sets `spec.controlPlane.recoverFrom` if the cluster's status suggests it.
+    RecoverEtcd(usize),
+    /// Deletes the domain and the volumes of a node on its host.
+    LoseMachine(u64),
     SetPaused(usize, bool),
     SetDeletionPolicy(usize, bool),
     DeleteCluster(usize, Propagation),
@@ -177,9 +183,11 @@ impl Schedule {
             actions.extend(restored_upgrades(rng, clusters, length));
             let rng = &mut Rng::new(seed).derive("upgrades that replace workers");
             actions.extend(replaced_workers(rng, clusters, length));
-        } else {
-            let rng = &mut Rng::new(seed).derive("control planes");
-            actions.extend(scaled_control_planes(rng, clusters, length));
+        }
+        actions.extend(scaled_control_planes(&mut Rng::new(seed).derive("control planes"), clusters, length));
+        // Only the status shows that a machine without a disk once had one.
+        if !actions.iter().any(|scheduled| matches!(scheduled.action, Action::ClearAllStatuses(_))) {
+            actions.extend(replacements(&mut Rng::new(seed).derive("replacements"), clusters, length));
         }
         actions.extend(rehearsed_failures(&mut Rng::new(seed).derive("rehearsed failures"), length));
         actions.extend(seed_cluster_faults(&mut Rng::new(seed).derive("seed cluster"), clusters, length));
@@ -317,6 +325,22 @@ fn scaled_control_planes(rng: &mut Rng, clusters: usize, length: Duration) -> Ve
         ),
     };
     (0..number).map(&mut action).collect()
+}
+
+/// Draws health checks, lost machines and recoveries of etcd, from their own generator.
+fn replacements(rng: &mut Rng, clusters: usize, length: Duration) -> Vec<ScheduledAction> {
+    let many = if rng.with_probability(400_000) { 1 + rng.below(6) } else { 0 };
+    let one = |_| {
+        let cluster = usize::try_from(rng.below(clusters as u64)).unwrap_or_default();
+        let at = rng.duration_between(Duration::ZERO, length);
+        let action = match rng.below(4) {
+            0 => Action::SetHealthCheck(cluster, 60 + rng.below(60)),
+            1 => Action::RecoverEtcd(cluster),
+            _ => Action::LoseMachine(rng.next_u64()),
+        };
+        ScheduledAction { at, action }
+    };
+    (0..many).map(one).collect()
 }
 
 /// Draws machines that a user halts, suspends, isolates or restarts, from their own generator.

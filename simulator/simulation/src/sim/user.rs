@@ -87,8 +87,9 @@ impl SimulationRun {
             if !cluster["metadata"]["deletionTimestamp"].is_null() {
                 continue;
             }
+            self.invariants.check_data_loss(&cluster);
             match reason(&cluster, "Stalled") {
-                Some("NotInitialized") => {
+                Some("NotInitialized" | "MachineLost") => {
                     self.delete("DevCluster", &cluster);
                     self.clusters_to_recreate.push((name.to_owned(), cluster["spec"].clone()));
                 }
@@ -96,7 +97,7 @@ impl SimulationRun {
                     self.restore_backup(&cluster, &format!("{name}-allocations"));
                 }
                 Some("ClusterKeysMissing") => self.restore_keys(&cluster),
-                _ => {}
+                _ => self.recover_etcd(&cluster),
             }
         }
         self.unblock_upgrades();
@@ -111,6 +112,22 @@ impl SimulationRun {
             let _ = self.env.create(object);
         }
         self.invariants.check_user_changes();
+    }
+
+    /// Sets or removes `spec.controlPlane.recoverFrom` if the cluster's status asks for that.
+    pub(super) fn recover_etcd(&self, cluster: &Value) {
+        let mut conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
+        let Some(ready) = conditions.find(|condition| condition["type"] == "Ready") else { return };
+        let message = path(ready, &["message"]).unwrap_or_default();
+        let from = match path(ready, &["reason"]) {
+            Some("EtcdQuorumLost") if !message.contains("remove the field") => message.rsplit(' ').next(),
+            Some("EtcdQuorumLost" | "EtcdRecoveryFailed") => None,
+            _ => return,
+        };
+        let name = path(cluster, &["metadata", "name"]).unwrap_or_default();
+        self.env.note(&format!("--- the user sets recoverFrom of {name} to {from:?}"));
+        // The cluster may have been deleted.
+        let _ = self.env.patch_spec("DevCluster", name, &json!({"controlPlane": {"recoverFrom": from}}));
     }
 
     /// Restores missing keys of a cluster from a backup. Only a user can have deleted them.

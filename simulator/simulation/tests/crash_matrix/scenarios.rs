@@ -8,7 +8,7 @@ use seedbed_hypervisor::{Hypervisor, Reservation};
 use seedbed_simulated_apiserver::{Selector, Subresource};
 use seedbed_simulated_machines::Failure;
 use seedbed_simulation::harness::{
-    child_api, create_in_child, has_no_finalizers, is_ready, list_in_child, phase,
+    child_api, create_in_child, has_no_finalizers, is_ready, list_in_child, lose_machine, phase, reason,
 };
 use seedbed_simulation::objects::{cluster, cluster_upgrade, job_check, pool, release};
 use seedbed_simulation::{Environment, NAMESPACE, Settings};
@@ -121,6 +121,10 @@ pub const UNHEALTHY_MACHINE: Scenario = Scenario {
 /// Adds two control planes and removes them again.
 pub const CONTROL_PLANES: Scenario =
     Scenario { name: "control planes", prepare: |_| {}, perform: |run| control_planes(run).boxed_local() };
+
+/// Two of three control planes are lost, and etcd is rebuilt from the third.
+pub const LOST_QUORUM: Scenario =
+    Scenario { name: "lost quorum", prepare: |_| {}, perform: |run| lost_quorum(run).boxed_local() };
 
 /// Halts, suspends, isolates and restarts a worker.
 pub const OUTAGES: Scenario =
@@ -286,6 +290,18 @@ async fn control_planes(run: &mut ScenarioRun) {
         patch_spec(run, "DevCluster", "demo", &json!({"controlPlane": {"replicas": replicas}}));
         until_ready(run, machines).await;
     }
+}
+
+async fn lost_quorum(run: &mut ScenarioRun) {
+    create(run).await;
+    patch_spec(run, "DevCluster", "demo", &json!({"controlPlane": {"replicas": 3}}));
+    until_ready(run, 4).await;
+    for name in ["demo-cp-0", "demo-cp-2"] {
+        lose_machine(&run.env, &run.env.get("DevMachine", name).unwrap());
+    }
+    run.until("reported", async |env| reason(env, "DevCluster", "demo", "Stalled") == "EtcdQuorumLost").await;
+    patch_spec(run, "DevCluster", "demo", &json!({"controlPlane": {"recoverFrom": "demo-cp-1"}}));
+    until_ready(run, 4).await;
 }
 
 async fn unhealthy_machine(run: &mut ScenarioRun) {

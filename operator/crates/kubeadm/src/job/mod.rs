@@ -168,20 +168,20 @@ pub fn init(
             "  retry kubectl apply --server-side --kubeconfig {ADMIN_KUBECONFIG} -f {OBJECTS_FILE}"
         );
     }
-    job(config.files, files, &kubeadm, machine)
+    job(config.files, files, &kubeadm, Repeat::UntilSuccess, machine)
 }
 
 /// Renders the job that adds a node to the control plane of a cluster.
 ///
 /// The script runs `kubeadm join` once: a second run would find the etcd member of the first, whose data is gone. The caller
-/// removes the member before the next job.
+/// removes the member before the next job, so that job joins again even if only a command after kubeadm failed.
 pub fn join_control_plane(
     config: RenderedJoin,
     pki: &ClusterPki,
     machine: &Machine,
 ) -> Result<JobFiles, ContainerdError> {
     let kubeadm = format!("  prepare\n  kubeadm join --config {KUBEADM_CONFIG}\n");
-    job(config.files, pki_files(pki, PKI_DIR), &kubeadm, machine)
+    job(config.files, pki_files(pki, PKI_DIR), &kubeadm, Repeat::Always, machine)
 }
 
 /// Renders the job that joins a worker to the cluster.
@@ -189,16 +189,24 @@ pub fn join(config: RenderedJoin, machine: &Machine) -> Result<JobFiles, Contain
     // A failed join leaves files behind.
     let kubeadm =
         format!("  join() {{ prepare && kubeadm join --config {KUBEADM_CONFIG}; }}\n  retry join\n");
-    let mut job = job(config.files, Vec::new(), &kubeadm, machine)?;
+    let mut job = job(config.files, Vec::new(), &kubeadm, Repeat::UntilSuccess, machine)?;
     // After a successful job, a worker gets another one only if its node was deleted. It has to join again then.
     job.script.extend(["rm -f ", DONE_MARKER, "\n"]);
     Ok(job)
+}
+
+/// Whether a later job on the same machine runs kubeadm again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repeat {
+    UntilSuccess,
+    Always,
 }
 
 fn job(
     config: Vec<GuestFile>,
     others: Vec<GuestFile>,
     kubeadm: &str,
+    repeat: Repeat,
     machine: &Machine,
 ) -> Result<JobFiles, ContainerdError> {
     // The user's files come first, so that they cannot overwrite files of the operator.
@@ -206,7 +214,7 @@ fn job(
     files.extend(containerd::files(&machine.containerd)?);
     files.extend(drop_in::files(machine.timing));
     files.extend(machine.virtual_ip.into_iter().flat_map(|ip| virtual_ip::files(ip, machine.timing)));
-    let script = script::render(machine, &files, kubeadm);
+    let script = script::render(machine, &files, kubeadm, repeat);
     files.extend_from_slice(&machine.network);
     files.extend(config);
     files.extend(others);

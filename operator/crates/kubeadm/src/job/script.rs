@@ -5,7 +5,9 @@ use std::fmt::Write;
 use seedbed_guest_agent::GuestFile;
 
 use super::pki_files::PKI_DIR;
-use super::{DONE_MARKER, Machine, PHASE_PREFIX, Phase, RESET_DIRS, STAGING_DIR, STATE_DIR, services};
+use super::{
+    DONE_MARKER, Machine, PHASE_PREFIX, Phase, RESET_DIRS, Repeat, STAGING_DIR, STATE_DIR, services,
+};
 use crate::{
     cni,
     config::{CRI_SOCKET, SECRETS_DIR},
@@ -47,8 +49,16 @@ fn retry_function() -> String {
 
 /// Renders the script around the commands that run kubeadm. These commands have to call the shell function `prepare` first,
 /// and can use `retry`. `configuration` contains the files that services may have to read.
-pub(super) fn render(machine: &Machine, configuration: &[GuestFile], kubeadm: &str) -> String {
+pub(super) fn render(
+    machine: &Machine,
+    configuration: &[GuestFile],
+    kubeadm: &str,
+    repeat: Repeat,
+) -> String {
     let mut script = preamble();
+    if repeat == Repeat::Always {
+        let _ = writeln!(script, "rm -f {DONE_MARKER}");
+    }
     wait_for_network(&mut script, machine);
     if !machine.pre_commands.is_empty() || !machine.post_commands.is_empty() {
         wait_for_cloud_init(&mut script);

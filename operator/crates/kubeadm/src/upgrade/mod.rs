@@ -55,7 +55,7 @@ pub enum UpgradeJob {
     Restore,
 }
 
-const PREAMBLE: &str = include_str!("preamble.sh");
+const PREAMBLE: &str = concat!(include_str!("../functions.sh"), include_str!("preamble.sh"));
 
 impl UpgradeJob {
     /// All jobs.

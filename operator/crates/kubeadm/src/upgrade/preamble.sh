@@ -1,7 +1,4 @@
-set -euo pipefail
-umask 077
 home=/var/lib/seedbed/upgrades/$upgrade
-fail() { echo "seedbed: $*" >&2; exit 1; }
 # Earlier attempts may still be running.
 for unit in $stop; do systemctl stop "seedbed-$unit.service" 2>/dev/null || true; done
 # The address of the API server on this machine. The kubeconfigs of the administrator and the kubelet contain the address that all control
@@ -18,15 +15,6 @@ fi
 # A job that was requested before the rollback can arrive late: it must not change anything.
 if [ "$rollback" = no ] && [ -e "$home.undone" ]; then fail "the upgrade is being rolled back"; fi
 mkdir -p /etc/seedbed/kubeadm-patches
-# retry SECONDS COMMAND...: runs the command until it succeeds. Requests to an API server that is busy or just restarted can fail.
-retry() {
-  local deadline=$((SECONDS + $1))
-  shift
-  until "$@"; do
-    ((SECONDS < deadline)) || fail "$1 $2 did not succeed in time; its last output is above"
-    sleep 3
-  done
-}
 # error_of OUTPUT: prints the error with which a Kubernetes component ended. After an invalid value, the kubelet adds its whole configuration.
 error_of() {
   local text=${1//$'\n'/ }
@@ -42,13 +30,6 @@ delete_other_upgrades() {
   for other in /var/lib/seedbed/upgrades/*; do
     case $other in "$home" | "$home".*) ;; *) rm -rf -- "$other" ;; esac
   done
-}
-# running_containers NAME: prints the IDs of the running containers of a control plane component.
-running_containers() {
-  local tasks containers
-  tasks=$(ctr --namespace k8s.io tasks ls | awk '$3 == "RUNNING" { print $1 }') || return 1
-  containers=$(ctr --namespace k8s.io containers ls -q "labels.\"io.kubernetes.container.name\"==$1,labels.\"io.kubernetes.pod.namespace\"==kube-system") || return 1
-  grep -Fx -e "$tasks" <<<"$containers" || true
 }
 # component_pid NAME: prints the process ID of a control plane component.
 component_pid() {

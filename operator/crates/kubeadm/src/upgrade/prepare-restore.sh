@@ -19,11 +19,7 @@ prepare() {
   if [ -e "$data/seedbed-restored" ]; then return; fi
   echo 'seedbed: phase etcd'
   rm -rf -- "$part"
-  flag() { sed -n "s/^ *- --$1=//p" "$manifests/etcd.yaml"; }
-  # Clients resume watches from revisions that they know, so etcd must not reuse revisions:
-  # https://etcd.io/docs/latest/op-guide/recovery/
-  "$saved/etcdutl" snapshot restore "$saved/etcd.db" --data-dir "$part" --bump-revision 1000000000 --mark-compacted --name "$(flag name)" \
-    --initial-cluster "$(flag initial-cluster)" --initial-advertise-peer-urls "$(flag initial-advertise-peer-urls)" ||
+  restore_member "$saved/etcdutl" "$saved/etcd.db" "$manifests/etcd.yaml" --data-dir "$part" ||
     { rm -rf -- "$part"; fail "cannot restore the snapshot: etcdutl failed; nothing was changed"; }
   sync
   mv -- "$part" "$data/seedbed-restored"

@@ -2,14 +2,6 @@
 # data of etcd stays in seedbed-before until the rollback of the Snapshot step deletes it.
 mkdir -p /var/lib/seedbed/upgrades
 touch "$home.undone"
-components='kube-scheduler kube-controller-manager kube-apiserver etcd'
-is_stopped() {
-  local name found
-  for name in $components; do
-    found=$(running_containers "$name") || return 1
-    if [ -n "$found" ]; then return 1; fi
-  done
-}
 # Restore only once, to keep what clients write after the restore.
 if [ ! -e "$home/restored" ]; then
   echo 'seedbed: phase stop'
@@ -18,7 +10,7 @@ if [ ! -e "$home/restored" ]; then
   for name in $components; do
     if [ -e "/etc/kubernetes/manifests/$name.yaml" ]; then mv -- "/etc/kubernetes/manifests/$name.yaml" "$home/stopped/"; fi
   done
-  retry 300 is_stopped
+  retry 300 control_plane_is_stopped
   echo 'seedbed: phase restore'
   if [ -e "$data/seedbed-restored/member" ]; then
     if [ -e "$data/member" ]; then mv -T -- "$data/member" "$data/seedbed-before/member"; fi

@@ -146,7 +146,7 @@ impl Guest {
         }
         let home = "var/lib/seedbed/upgrades/u";
         for name in COMPONENTS {
-            let flags = "    - --name=demo-cp-0\n    - --initial-advertise-peer-urls=https://10.0.0.1:2380\n    - --initial-cluster=demo-cp-0=https://10.0.0.1:2380\n";
+            let flags = "    - --name=demo-cp-0\n    - --initial-advertise-peer-urls=https://10.0.0.1:2380\n    - --initial-cluster=demo-cp-1=https://10.0.0.2:2380,demo-cp-0=https://10.0.0.1:2380\n";
             let text =
                 |version: &str| format!("command:\n    - {name}\n{flags}    image: r/{name}:{version}\n");
             guest.put(&format!("{home}/saved/kubernetes/manifests/{name}.yaml"), &text("old"));

@@ -37,6 +37,7 @@ fn new_machine(role: MachineRole) -> MachineObservation {
         join_token_missing: Observed::Known(false),
         node_missing: false,
         had_node: false,
+        fenced: false,
         node: Observed::Known(None),
     }
 }
@@ -367,6 +368,7 @@ fn deleted_machine() -> MachineDeletion {
         cluster_deleting: false,
         retain: false,
         has_outage: false,
+        fenced: false,
         node: Observed::Known(None),
         node_blocked: None,
         may_be_node: true,

@@ -1,13 +1,14 @@
 //! Invariants of allocations: they are unique and never change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed_hypervisor::Inventory;
+use seedbed_planner::allocation::Allocations;
 use seedbed_simulated_apiserver::{Selector, Store};
 use serde_json::Value;
 
 use crate::NAMESPACE;
-use crate::sim::queries::path;
+use crate::sim::queries::{owner, path};
 
 const KEY: &str = "allocations.json";
 const HOST: &str = "seedbed.dev/host";
@@ -72,6 +73,14 @@ pub(crate) fn is_initialized_recorded(store: &Store, cluster: &str) -> bool {
     let kind = store.kinds().by_plural("configmaps");
     let stored = kind.and_then(|kind| store.get(kind, NAMESPACE, &format!("{cluster}-allocations")).ok());
     stored.and_then(read).is_some_and(|stored| stored["initialized"] == Value::Bool(true))
+}
+
+/// Returns the token of the job that rebuilds etcd, and the UIDs of the fenced machines, if the allocations record a recovery.
+pub(crate) fn recovery(object: &Value) -> Option<(String, BTreeSet<String>)> {
+    let stored: Allocations = serde_json::from_value(read(object)?).ok()?;
+    let recovery = stored.recovery?;
+    let source = &stored.machines.get(&recovery.from)?.uid;
+    Some((recovery.job_token(&owner(object, "DevCluster")?, source), recovery.fenced))
 }
 
 fn read(object: &Value) -> Option<Value> {

@@ -2,6 +2,7 @@
 
 mod allocations;
 mod drain;
+mod etcd;
 mod leftovers;
 mod ordering;
 mod secrets;
@@ -64,12 +65,18 @@ struct State {
     allocations_hidden_until: Duration,
     /// The last token in each machine's status, by the machine's UID.
     machine_tokens: BTreeMap<String, String>,
-    /// Tokens of jobs in the status of upgrades.
-    upgrade_tokens: BTreeSet<String>,
+    /// Tokens of jobs in the status of upgrades, and of recoveries of etcd.
+    recorded_tokens: BTreeSet<String>,
     /// Domains whose disks an upgrade has recorded to be reverted.
     reverted_domains: BTreeSet<String>,
     /// When a user last ended an outage or changed the restart of a machine, by its UID.
     ended_outages: BTreeMap<String, Duration>,
+    /// UIDs of machines whose disk a fault deleted.
+    lost: BTreeSet<String>,
+    /// UIDs of machines without which a user had etcd rebuilt.
+    fenced: BTreeSet<String>,
+    /// When the status of a machine last was not Ready, by its UID.
+    not_ready: BTreeMap<String, Duration>,
     /// The violation if the current call succeeds.
     violation_if_ok: Option<String>,
     /// True if the clock of an operator instance was changed, so that its timeouts cannot be checked.
@@ -240,7 +247,7 @@ impl InvariantChecker {
                     NAMESPACE,
                     &started,
                     &mut state.jobs,
-                    (&state.machine_tokens, &state.upgrade_tokens),
+                    (&state.machine_tokens, &state.recorded_tokens),
                 )
             });
             if let Some(problem) = problem {
@@ -303,7 +310,7 @@ impl InvariantChecker {
             let mut first = None;
             for event in events {
                 if event.kind.kind == "ClusterUpgrade" {
-                    state.upgrade_tokens.extend(ordering::job_tokens(&event.object));
+                    state.recorded_tokens.extend(ordering::job_tokens(&event.object));
                     state.reverted_domains.extend(ordering::reverted_domains(&event.object));
                 }
                 let problem = check_event(event, author, store, &hosts, now, &mut state);
@@ -351,6 +358,12 @@ impl InvariantChecker {
             "destroy_domain" | "undefine_domain" => {
                 if stays("DevMachine", machine) {
                     return Some("removes the domain of a machine that is not being deleted".to_owned());
+                }
+                let found = objects.by_uid("DevCluster", cluster).zip(state.allocations.get(machine));
+                if !call.is_late
+                    && found.is_some_and(|(cluster, allocation)| self.is_voter(cluster, allocation))
+                {
+                    return Some("removes the domain of a member of etcd".to_owned());
                 }
                 (!state.machines.contains_key(machine))
                     .then(|| "removes a domain that belongs to no machine".to_owned())
@@ -417,7 +430,14 @@ impl State {
     /// outage or did so recently.
     fn may_be_down(&self, machine: &Value, now: Duration) -> bool {
         let ended = self.ended_outages.get(uid(machine));
-        has_outage(machine) || ended.is_some_and(|at| now.saturating_sub(*at) < GRACE_PERIOD)
+        self.is_given_up(machine)
+            || has_outage(machine)
+            || ended.is_some_and(|at| now.saturating_sub(*at) < GRACE_PERIOD)
+    }
+
+    /// Returns true if the machine is lost or fenced.
+    fn is_given_up(&self, machine: &Value) -> bool {
+        self.lost.contains(uid(machine)) || self.fenced.contains(uid(machine))
     }
 
     /// Returns true if a late call created something with this name so recently that the operator may not know it.
@@ -456,6 +476,9 @@ impl State {
                 let cluster = owner(object, "DevCluster").unwrap_or_default();
                 if let Some(token) = path(object, &["status", "bootstrap", "token"]) {
                     self.machine_tokens.insert(id.clone(), token.to_owned());
+                }
+                if before.is_some_and(|before| !is_ready(before)) {
+                    self.not_ready.insert(id.clone(), now);
                 }
                 if before.is_some_and(has_outage) {
                     self.ended_outages.insert(id.clone(), now);
@@ -499,6 +522,10 @@ fn check_event(
         return Some(format!("{kind} {name} contains a secret: {found}"));
     }
     if kind == "ConfigMap" {
+        if let Some((token, fenced)) = allocations::recovery(object) {
+            state.recorded_tokens.insert(token);
+            state.fenced.extend(fenced);
+        }
         return allocations::violation(store, object, before, hosts, &mut state.allocations);
     }
     if event.kind.group != "seedbed.dev" {
@@ -634,7 +661,9 @@ fn deletion_violation(
     let is_recent = |at: Option<&Duration>| at.is_some_and(|at| now.saturating_sub(*at) < GRACE_PERIOD);
     let name = path(machine, &["metadata", "name"]).unwrap_or_default();
     let cluster = objects.by_uid("DevCluster", &owner(machine, "DevCluster")?)?;
-    if is_being_deleted(cluster) {
+    let is_unhealthy =
+        !cluster["spec"]["machineHealthCheck"].is_null() && is_recent(state.not_ready.get(uid(machine)));
+    if is_being_deleted(cluster) || state.is_given_up(machine) {
         return None;
     }
     if path(machine, &["spec", "role"]) == Some("ControlPlane") {
@@ -648,14 +677,15 @@ fn deletion_violation(
         };
         let others = objects.all("DevMachine").filter(is_another).count() as u64;
         let is_surplus = others > 0 && Some(others) >= cluster["spec"]["controlPlane"]["replicas"].as_u64();
-        return (state.initialized.contains(uid(cluster)) && !is_requested && !is_surplus).then(|| {
+        let is_replaced = is_unhealthy && others > 1;
+        return (state.initialized.contains(uid(cluster)) && !is_requested && !is_surplus && !is_replaced).then(|| {
             format!(
                 "deletes the control plane of an initialized cluster: found {name} and {others} others, which are not more than spec.controlPlane.replicas, and no change of the spec shortly before the initialization"
             )
         });
     }
     let pool = objects.by_uid("NodePool", &owner(machine, "NodePool")?)?;
-    if is_being_deleted(pool) || is_recent(state.changed.get(uid(pool))) {
+    if is_unhealthy || is_being_deleted(pool) || is_recent(state.changed.get(uid(pool))) {
         return None;
     }
     let desired = pool["spec"]["replicas"].as_u64().unwrap_or_default();

@@ -62,11 +62,11 @@ pub(crate) fn unrecorded_job(
     namespace: &str,
     started: &[(String, String)],
     known: &mut BTreeSet<String>,
-    (machine_tokens, upgrade_tokens): (&BTreeMap<String, String>, &BTreeSet<String>),
+    (machine_tokens, recorded_tokens): (&BTreeMap<String, String>, &BTreeSet<String>),
 ) -> Option<String> {
     let mut ahead = None;
     for (domain, token) in started {
-        if !known.insert(token.clone()) || upgrade_tokens.contains(token) {
+        if !known.insert(token.clone()) || recorded_tokens.contains(token) {
             continue;
         }
         let name = domain.strip_prefix(namespace).and_then(|rest| rest.strip_prefix('.'));

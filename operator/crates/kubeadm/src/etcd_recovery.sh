@@ -1,0 +1,44 @@
+# Makes the etcd member of this machine the only member of a new etcd, with the same data.
+data=/var/lib/etcd manifests=/etc/kubernetes/manifests stopped=/var/lib/seedbed/stopped-manifests
+new=$data/seedbed-rebuilt old=$data/seedbed-before-recovery root=/run/seedbed/etcd-image
+# A machine that has not finished its join may have only a part of the data.
+[ -e "$joined" ] || fail "cannot rebuild etcd: this machine has not joined the cluster; nothing was changed"
+# Starts the control plane, also after an attempt that was interrupted at any point.
+start_control_plane() {
+  local name
+  if [ ! -e "$data/member" ] && [ -e "$old" ]; then mv -T -- "$old" "$data/member"; fi
+  for name in $components; do
+    if [ -e "$stopped/$name.yaml" ]; then mv -- "$stopped/$name.yaml" "$manifests/"; fi
+  done
+  sync
+}
+unmount() { ctr --namespace k8s.io images unmount --rm "$root" >/dev/null 2>&1 || true; }
+trap 'unmount; start_control_plane' EXIT
+start_control_plane
+[ -s "$data/member/snap/db" ] || fail "cannot rebuild etcd: $data/member/snap/db is missing or empty; nothing was changed"
+# The etcdutl of another version may write data that this etcd cannot read. containerd may still be starting.
+mkdir -p "$root" "$stopped"
+retry 300 ctr version >/dev/null
+unmount
+ctr --namespace k8s.io images mount "$(sed -n 's/^ *image: //p' "$manifests/etcd.yaml")" "$root" >/dev/null
+echo 'seedbed: phase stop'
+for name in $components; do
+  if [ -e "$manifests/$name.yaml" ]; then mv -- "$manifests/$name.yaml" "$stopped/"; fi
+done
+# Without etcd, the API server would wait for its requests until the kubelet kills it.
+for container in $(running_containers kube-apiserver); do ctr --namespace k8s.io tasks kill --signal SIGKILL "$container" || true; done
+retry 300 control_plane_is_stopped
+echo 'seedbed: phase etcd'
+rm -rf -- "$new" "$old"
+# Only snapshots have a digest. With another token, the new etcd rejects the members of the old one.
+restore_member "$root/usr/local/bin/etcdutl" "$data/member/snap/db" "$stopped/etcd.yaml" --data-dir "$new" --skip-hash-check \
+  --initial-cluster-token "$token" || fail "cannot rebuild etcd: etcdutl failed; the data was not changed"
+sync
+mv -T -- "$data/member" "$old"
+mv -T -- "$new/member" "$data/member"
+echo 'seedbed: phase api-server'
+start_control_plane
+# The kubelet would otherwise delay the start of components that have failed for a while.
+systemctl restart kubelet
+retry 900 kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace kube-system get configmap kubeadm-config --request-timeout 20s
+rm -rf -- "$new" "$old"
