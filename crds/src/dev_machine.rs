@@ -144,6 +144,9 @@ pub struct DevMachineStatus {
     /// Information that the node reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeInfo>,
+    /// When the operator started the machine again. Absent once its kubelet has reported the node after that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarted_at: Option<Time>,
     /// When the operator asked the guest to shut down. Absent unless the guest is shutting down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown_started_at: Option<Time>,

@@ -438,6 +438,13 @@ spec:
                 description: "The provider ID of the node: `seedbed://<host>/<UUID of the virtual machine>`."
                 nullable: true
                 type: string
+              restartedAt:
+                description: >-
+                  When the operator started the machine again. Absent once its kubelet has
+                  reported the node after that.
+                format: date-time
+                nullable: true
+                type: string
               shutdownStartedAt:
                 description: >-
                   When the operator asked the guest to shut down. Absent unless the guest is

@@ -136,7 +136,7 @@ impl EtcdClient {
         let mut last = self.unreachable(LIST, "no control plane machine has an address");
         while let Some(answer) = pending.next().await {
             match answer {
-                Ok(list) => return Ok(list),
+                Ok(members) => return Ok(members),
                 Err(error) => last = error,
             }
         }

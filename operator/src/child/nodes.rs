@@ -13,6 +13,11 @@ pub fn is_ready(node: &Node) -> bool {
     ready_condition(node).is_some_and(|c| c.status == "True")
 }
 
+/// Returns when the kubelet last reported the node. Nodes from the cache do not have this time.
+pub fn last_heartbeat(node: &Node) -> Option<Timestamp> {
+    ready_condition(node)?.last_heartbeat_time.as_ref().map(|time| time.0)
+}
+
 /// Returns since when the node is not Ready; none if it is Ready, or if its kubelet never reported.
 pub fn not_ready_since(node: &Node) -> Option<Timestamp> {
     let condition = ready_condition(node).filter(|condition| condition.status != "True")?;

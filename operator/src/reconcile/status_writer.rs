@@ -57,6 +57,7 @@ impl ThrottledStatus for DevMachine {
         old.bootstrap != new.bootstrap
             // Other machines depend on what this one holds on the host.
             || old.provider_id != new.provider_id
+|| old.restarted_at != new.restarted_at
             || old.shutdown_started_at != new.shutdown_started_at
             || old.drain_started_at != new.drain_started_at
             || summary_of(&old.conditions) != summary_of(&new.conditions)
@@ -150,7 +151,7 @@ impl StatusWriter {
                 } else {
                     format!("{} is {}: {}", changed.type_, changed.status, changed.message)
                 };
-                // A unreachable event does not fail the reconcile.
+                // An event that cannot be published does not fail the reconcile.
                 self.events
                     .publish(written, event_type(changed), &changed.reason, &changed.type_, &note)
                     .await;
@@ -210,6 +211,9 @@ fn event_type(condition: &Condition) -> EventType {
         Reason::ChildClusterUnreachable,
         Reason::CIDRInUse,
         Reason::ClusterKeysMissing,
+        Reason::EtcdQuorumLost,
+        Reason::EtcdRecoveryFailed,
+        Reason::MachineLost,
         Reason::HostNotFound,
         Reason::HostOperationFailed,
         Reason::HostUnreachable,

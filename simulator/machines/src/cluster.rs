@@ -264,9 +264,10 @@ pub(crate) fn set_dns(store: &mut Store, available: bool, now: Timestamp) {
 }
 
 fn ready(status: &str, reason: &str, message: &str, now: Timestamp) -> Value {
+    let now = now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
     json!({
         "type": "Ready", "status": status, "reason": reason, "message": message,
-        "lastTransitionTime": now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
+        "lastTransitionTime": now, "lastHeartbeatTime": now,
     })
 }
 

@@ -93,13 +93,13 @@ impl SimulatedMachines {
     /// Runs the job that makes a machine the only member of a new etcd.
     pub(crate) fn rebuild_etcd(&self, boot: Boot, token: String, fails: bool) {
         let rebuilt = self.with_disk(&boot, |disk| {
-            let cluster = disk.cluster.as_mut().filter(|_| disk.node.is_some())?;
+            let cluster = disk.cluster.as_mut().filter(|_| disk.node.is_some() && !fails)?;
             cluster.etcd = Etcd::new(cluster.member);
             Some(())
         });
         self.restart_api_server(&boot, Self::report_ready);
         self.after(self.timing().api_server + self.timing().snapshot, move |machines| {
-            if fails || rebuilt.flatten().is_none() {
+            if rebuilt.flatten().is_none() {
                 return machines.inject_job_failure(&boot, &token, "etcd");
             }
             machines.with_disk(&boot, |disk| disk.os.finish_job(&token, 0));

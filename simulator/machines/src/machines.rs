@@ -292,7 +292,7 @@ impl SimulatedMachines {
         match upgrade {
             Some(script) => self.start_upgrade(boot, token, script, fails),
             None if job.script.starts_with(etcd_recovery::FIRST_LINE) => {
-                self.rebuild_etcd(boot, token, fails)
+                self.rebuild_etcd(boot, token, fails);
             }
             None => self.start_bootstrap(boot, job, fails),
         }

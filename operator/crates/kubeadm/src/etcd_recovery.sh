@@ -12,8 +12,25 @@ start_control_plane() {
   done
   sync
 }
+stop_control_plane() {
+  local name container
+  for name in $components; do
+    if [ -e "$manifests/$name.yaml" ]; then mv -- "$manifests/$name.yaml" "$stopped/"; fi
+  done
+  # Without etcd, the API server would wait for its requests until the kubelet kills it.
+  for container in $(running_containers kube-apiserver); do ctr --namespace k8s.io tasks kill --signal SIGKILL "$container" || true; done
+  retry 300 control_plane_is_stopped
+}
+# discard DIRECTORY: deletes the directory, and leaves no part of it under its name after a power cut.
+discard() { rm -rf -- "$1.discarded" && mv -T -- "$1" "$1.discarded" && rm -rf -- "$1.discarded"; }
 unmount() { ctr --namespace k8s.io images unmount --rm "$root" >/dev/null 2>&1 || true; }
-trap 'unmount; start_control_plane' EXIT
+# After a failure, the machine is a member of the old etcd again, because the user may start the other members.
+finish() {
+  unmount
+  if [ -e "$old" ] && [ -e "$data/member" ] && (stop_control_plane); then discard "$data/member"; fi
+  start_control_plane
+}
+trap finish EXIT
 start_control_plane
 [ -s "$data/member/snap/db" ] || fail "cannot rebuild etcd: $data/member/snap/db is missing or empty; nothing was changed"
 # The etcdutl of another version may write data that this etcd cannot read. containerd may still be starting.
@@ -21,24 +38,23 @@ mkdir -p "$root" "$stopped"
 retry 300 ctr version >/dev/null
 unmount
 ctr --namespace k8s.io images mount "$(sed -n 's/^ *image: //p' "$manifests/etcd.yaml")" "$root" >/dev/null
-echo 'seedbed: phase stop'
-for name in $components; do
-  if [ -e "$manifests/$name.yaml" ]; then mv -- "$manifests/$name.yaml" "$stopped/"; fi
-done
-# Without etcd, the API server would wait for its requests until the kubelet kills it.
-for container in $(running_containers kube-apiserver); do ctr --namespace k8s.io tasks kill --signal SIGKILL "$container" || true; done
-retry 300 control_plane_is_stopped
-echo 'seedbed: phase etcd'
-rm -rf -- "$new" "$old"
-# Only snapshots have a digest. With another token, the new etcd rejects the members of the old one.
-restore_member "$root/usr/local/bin/etcdutl" "$data/member/snap/db" "$stopped/etcd.yaml" --data-dir "$new" --skip-hash-check \
-  --initial-cluster-token "$token" || fail "cannot rebuild etcd: etcdutl failed; the data was not changed"
-sync
-mv -T -- "$data/member" "$old"
-mv -T -- "$new/member" "$data/member"
+# An interrupted attempt may have replaced the data already.
+if [ ! -e "$old" ]; then
+  echo 'seedbed: phase stop'
+  stop_control_plane
+  echo 'seedbed: phase etcd'
+  rm -rf -- "$new"
+  # Only snapshots have a digest. With another token, the new etcd rejects the members of the old one.
+  restore_member "$root/usr/local/bin/etcdutl" "$data/member/snap/db" "$stopped/etcd.yaml" --data-dir "$new" --skip-hash-check \
+    --initial-cluster-token "$token" || fail "cannot rebuild etcd: etcdutl failed; the data was not changed"
+  sync
+  mv -T -- "$data/member" "$old"
+  mv -T -- "$new/member" "$data/member"
+fi
 echo 'seedbed: phase api-server'
 start_control_plane
 # The kubelet would otherwise delay the start of components that have failed for a while.
 systemctl restart kubelet
 retry 900 kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace kube-system get configmap kubeadm-config --request-timeout 20s
-rm -rf -- "$new" "$old"
+discard "$old"
+rm -rf -- "$new"

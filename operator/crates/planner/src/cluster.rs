@@ -191,12 +191,14 @@ crate::effect::effects! {
 }
 
 impl Effect {
-    /// Returns true if the cluster works as before while the effect is executed.
+    /// Returns true if the effect belongs to a cluster that exists, whose other conditions then tell whether it is Ready.
     pub fn keeps_cluster(self) -> bool {
         matches!(
             self,
             Self::ScaleControlPlane
                 | Self::RecordRecovery
+                | Self::RebuildEtcd
+                | Self::DeleteFencedMachines
                 | Self::ReplaceUnhealthyMachine
                 | Self::ChangeAddons
                 | Self::CreateUpgrade

@@ -20,7 +20,7 @@ pub enum Membership {
     None,
     /// The machine is a member that can be removed.
     Removable,
-    /// The machine is a member, and etcd would lose its quorum without it. The value says which members are missing.
+    /// The machine has to stay, because etcd could lose its quorum or its data without it. The value says why.
     Needed(String),
 }
 

@@ -68,6 +68,20 @@ pub enum Step {
     Wait(Wait),
 }
 
+impl Step {
+    /// Returns why the control plane is not Ready during this step; none if the step says nothing about that.
+    pub fn condition(&self) -> Option<Wait> {
+        let message = match self {
+            Self::Wait(wait) => return Some(wait.clone()),
+            Self::Record(None) => return None,
+            Self::Record(Some(recovery)) if recovery.fenced.is_empty() => return None,
+            Self::Record(Some(_)) | Self::StartJob => "rebuilding etcd",
+            Self::DeleteFenced => "etcd is rebuilt; deleting the other control plane machines",
+        };
+        Some(Wait::new(Reason::RecoveringEtcd, message))
+    }
+}
+
 /// Returns the next step, or `None` if there is nothing to recover or to report.
 pub fn next_step(observed: &RecoveryObservation) -> Option<Step> {
     match (&observed.recovery, &observed.requested) {

@@ -86,19 +86,24 @@ impl UpgradeScope {
         (self.from.minor_version() != self.to.minor_version()).then(|| self.from.minor_version())
     }
 
-    /// Returns the machines that the step changes, in order, and how many of them in parallel; none if one no
-    /// longer exists.
+    /// Returns the machines that the step changes, in order, and how many of them in parallel; none if the step
+    /// has to wait for a deletion, or if no control plane is left.
     pub fn machines(
         &self,
         step: &UpgradeStep,
         ctx: &ControllerContext,
     ) -> Option<(Vec<MachineTarget>, usize)> {
         let mut all = ctx.caches.machines_of_cluster(&self.cluster);
+        let target_exists = all.iter().any(|machine| machine.name_any() == step.target.name);
         // A machine that is being deleted is neither upgraded nor rolled back.
         all.retain(|machine| machine.metadata.deletion_timestamp.is_none());
         let target = &step.target;
         let is_rollback = step.state == UpgradeStepState::RollingBack;
         let (machines, max_parallel) = match target.kind {
+            // The other control planes continue. The cluster replaces this one after the upgrade.
+            UpgradeTargetKind::DevMachine if !target_exists && !control_planes(&all).is_empty() => {
+                (Vec::new(), 1)
+            }
             UpgradeTargetKind::DevMachine => {
                 (vec![all.into_iter().find(|m| m.name_any() == target.name)?], 1)
             }

@@ -7,10 +7,9 @@ use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
     ControlPlaneStatus, DevCluster, DevClusterStatus, DevMachine, MachineRole, NetworkStatus, NodePool,
 };
-use seedbed_planner::cluster::{ClusterObservation, Decision, Effect};
+use seedbed_planner::cluster::{ClusterObservation, Decision};
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
 use seedbed_planner::decision::Wait;
-use seedbed_planner::effect::Effect as _;
 use seedbed_planner::etcd_recovery::Step;
 use seedbed_planner::health_check::Verdict;
 use seedbed_planner::machine::Outage;
@@ -65,7 +64,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
         kernel_isolation(scope),
         version_drift(scope, observed),
     ];
-    if let Verdict::Blocked(why) = &observed.health {
+    if let (Verdict::Blocked(why), None) = (&observed.health, &observed.recovery) {
         explain_unhealthy_machines(&mut updates, why);
     }
     updates.extend(addons::condition(scope, addons));
@@ -175,9 +174,6 @@ fn summary(decision: &Decision, updates: &[ConditionUpdate], initialized: bool) 
         }
         Decision::Wait(wait) if wait.reason == Reason::RecoveringEtcd => {
             ReadySummary::Progressing(wait.reason, wait.message.clone())
-        }
-        Decision::Run(effect @ (Effect::RebuildEtcd | Effect::DeleteFencedMachines)) => {
-            ReadySummary::Progressing(Reason::RecoveringEtcd, effect.describe().to_owned())
         }
         Decision::Wait(wait) => ReadySummary::Unknown(wait.reason, wait.message.clone()),
         Decision::Run(effect) if !effect.keeps_cluster() => ReadySummary::Progressing(
@@ -344,8 +340,8 @@ fn control_plane(scope: &ClusterScope, observed: &ClusterObservation, initialize
             "the control plane is not initialized yet",
         );
     }
-    if let Some(Step::Wait(wait)) = &observed.recovery {
-        return ConditionUpdate::new(type_, false, wait.reason, wait.message.clone());
+    if let Some(wait) = observed.recovery.as_ref().and_then(Step::condition) {
+        return ConditionUpdate::new(type_, false, wait.reason, wait.message);
     }
     let machines = scope.control_planes();
     let has_outage = |machine: &&&DevMachine| Outage::of(&machine.spec).is_some();

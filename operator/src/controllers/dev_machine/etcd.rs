@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1::Node;
 use seedbed_crds::MachineRole;
 use seedbed_guest_agent::GuestCommand;
 use seedbed_planner::Observed;
 use seedbed_planner::etcd::{Membership, membership};
 
+use super::join;
 use super::scope::MachineScope;
+use crate::child::EtcdClient;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
@@ -19,6 +22,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Observes a machine that is being deleted.
 pub async fn observe(
     scope: &MachineScope,
+    node: Option<&Node>,
     cluster_deleting: bool,
     ctx: &ControllerContext,
 ) -> Observed<Membership> {
@@ -39,19 +43,21 @@ pub async fn observe(
             None => Membership::None,
         });
     }
-    let Some(address) = scope.allocation().map(|allocation| allocation.ip.to_string()) else {
-        return Observed::Known(Membership::None);
+    let found = async {
+        let etcd = client(scope, ctx).await?;
+        let Some(address) = address(scope, node) else { return Ok(Membership::None) };
+        Ok::<_, ReconcileError>(membership(&etcd.members().await?, &address))
     };
-    match ctx.child_clients.etcd_of(&scope.cluster, scope.stored.as_ref()).await {
-        Ok(None) => Observed::Known(Membership::None),
-        Ok(Some(etcd)) => Observed::from(etcd.members().await).map(|members| membership(&members, &address)),
-        Err(error) => Observed::Unknown(error.to_string()),
-    }
+    Observed::from(found.await)
 }
 
 /// Removes a running control plane from the members. Its API server does not work without etcd, so another machine gets the address
 /// of the API server first.
-pub async fn leave(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
+pub async fn leave(
+    scope: &MachineScope,
+    node: Option<&Node>,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
     let stop = GuestCommand {
         description: "stop keepalived".to_owned(),
         path: "/usr/bin/systemctl".to_owned(),
@@ -63,7 +69,7 @@ pub async fn leave(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), 
     if let Err(error) = scope.guest.exec(&stop).await {
         tracing::debug!(%error, "failed to stop keepalived");
     }
-    remove(scope, ctx).await
+    remove(scope, node, ctx).await
 }
 
 /// Removes what an earlier attempt, or an earlier machine with this address, left in the cluster: a member without data, and a
@@ -74,16 +80,30 @@ pub async fn prepare_join(scope: &MachineScope, ctx: &ControllerContext) -> Resu
     {
         child.delete_node(&scope.name(), &metadata::uid(&node)).await?;
     }
-    remove(scope, ctx).await
+    remove(scope, None, ctx).await
 }
 
 /// Removes the machine from the members. It is no error if it is not a member.
-async fn remove(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    let Some(address) = scope.allocation().map(|allocation| allocation.ip.to_string()) else {
-        return Ok(());
-    };
-    match ctx.child_clients.etcd_of(&scope.cluster, scope.stored.as_ref()).await? {
-        Some(etcd) => Ok(etcd.remove(&address).await?),
-        None => Ok(()),
-    }
+async fn remove(
+    scope: &MachineScope,
+    node: Option<&Node>,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
+    let Some(address) = address(scope, node) else { return Ok(()) };
+    Ok(client(scope, ctx).await?.remove(&address).await?)
+}
+
+/// Fails without the cluster's allocations or keys: the members are unknown then, not absent.
+async fn client(scope: &MachineScope, ctx: &ControllerContext) -> Result<EtcdClient, ReconcileError> {
+    let stored = scope.stored.as_ref().ok_or_else(join::no_address)?;
+    ctx.child_clients.etcd_of(&scope.cluster, Some(stored)).await?.ok_or_else(|| join::no_keys(scope))
+}
+
+/// Returns the machine's IP address. A machine that is being deleted does not get a lost allocation back, but its node still has
+/// the address.
+fn address(scope: &MachineScope, node: Option<&Node>) -> Option<String> {
+    scope.allocation().map(|allocation| allocation.ip.to_string()).or_else(|| {
+        let addresses = node?.status.as_ref()?.addresses.as_ref()?;
+        addresses.iter().find(|found| found.type_ == "InternalIP").map(|found| found.address.clone())
+    })
 }

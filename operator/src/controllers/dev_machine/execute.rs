@@ -158,7 +158,7 @@ pub async fn execute(
                 });
             }
         }
-        Effect::RemoveEtcdMember => etcd::leave(scope, ctx).await?,
+        Effect::RemoveEtcdMember => etcd::leave(scope, details.node.as_ref(), ctx).await?,
         Effect::DeleteNode => {
             if let (Some(child), Some(node)) = (&scope.child, &details.node) {
                 child.delete_node(&scope.name(), node.metadata.uid.as_deref().unwrap_or_default()).await?;

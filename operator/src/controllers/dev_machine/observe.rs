@@ -6,6 +6,7 @@ use seedbed_crds::{BootstrapPhase, CniType, DevMachine, MachineRole, TimingProfi
 use seedbed_hypervisor::{DomainInfo, Owner, PowerState};
 use seedbed_mutations::mutation;
 use seedbed_planner::capacity::{self, ResourceRequest};
+use seedbed_planner::etcd::Membership;
 use seedbed_planner::machine::{
     BootstrapAttempt, ControlPlane, Domain, Drain, Job, JoinAfter, MachineDeletion, MachineObservation,
     Network, Node as NodeView, Outage, Power, Restart, Shutdown,
@@ -16,7 +17,7 @@ use super::scope::MachineScope;
 use super::{etcd, join};
 use crate::child::nodes;
 use crate::hosts::capacity::{host_capacity, resource_request};
-use crate::hosts::guest_jobs::job_progress;
+use crate::hosts::guest_jobs::{JobProgress, job_progress};
 use crate::hosts::releases;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
@@ -28,6 +29,9 @@ const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// How long a guest may take to shut down before its power is cut.
 const SHUTDOWN_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+
+/// How long after a restart the node's status can be from before it. The limit matters if the guest's clock is behind.
+const REPORT_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// Message of a machine that has to join again.
 const NODE_MISSING: &str = "the machine joined the cluster, but its node does not exist: the node was deleted, or the control plane was recreated";
@@ -43,6 +47,8 @@ pub struct StatusDetails {
     pub lost: bool,
     /// The node.
     pub node: Option<Node>,
+    /// Whether the node's status is known to be from after the machine's last start.
+    pub node_is_current: bool,
     /// Why it is unknown whether the node exists.
     pub node_unknown: Option<String>,
     /// Why the attempt failed: the last lines of the job's log, or a missing node.
@@ -94,6 +100,30 @@ async fn live_node(scope: &MachineScope, details: &mut StatusDetails) -> Observe
     };
     let found = Observed::from(child.get_node(&scope.name()).await);
     node_view(scope, found, details)
+}
+
+/// Returns the node of a running machine. After a restart, the node is not Ready until its kubelet has reported: Kubernetes shows
+/// the state from before for most of a minute.
+async fn current_node(
+    scope: &MachineScope,
+    now: Timestamp,
+    details: &mut StatusDetails,
+) -> Observed<Option<NodeView>> {
+    let cached = cached_node(scope, details);
+    let restarted = scope.machine.status.as_ref().and_then(|status| status.restarted_at.as_ref());
+    let Some(restarted) = restarted.filter(|at| now.duration_since(at.0).abs() < REPORT_TIMEOUT) else {
+        details.node_is_current = true;
+        return cached;
+    };
+    let (Observed::Known(Some(view @ NodeView { ready: true, .. })), Some(child)) = (&cached, &scope.child)
+    else {
+        return cached;
+    };
+    let live = child.get_node(&scope.name()).await.ok().flatten().filter(nodes::is_ready);
+    details.node_is_current =
+        live.as_ref().and_then(nodes::last_heartbeat).is_some_and(|at| at >= restarted.0);
+    let message = "the kubelet has not reported since the machine was started".to_owned();
+    Observed::Known(Some(NodeView { ready: details.node_is_current, message, ..view.clone() }))
 }
 
 fn node_view(
@@ -248,7 +278,7 @@ async fn observe_running(
 ) {
     match &observed.attempt {
         Some(BootstrapAttempt { phase: BootstrapPhase::Succeeded, .. }) => {
-            observed.node = cached_node(scope, details);
+            observed.node = current_node(scope, now, details).await;
             if observed.node == Observed::Known(None) && join::is_overdue(scope, now) {
                 observed.node = live_node(scope, details).await;
                 observed.node_missing = observed.node == Observed::Known(None);
@@ -407,6 +437,17 @@ async fn count_volumes(scope: &MachineScope, names: &[String]) -> Observed<usize
     Observed::Known(count)
 }
 
+/// Returns true if kubeadm may be running on a control plane. The machine could get a vote in etcd just before its power is cut.
+async fn may_join_etcd(scope: &MachineScope, details: &StatusDetails) -> bool {
+    let started =
+        machine::bootstrap(&scope.machine).filter(|bootstrap| bootstrap.phase == BootstrapPhase::Started);
+    let Some(started) = started.filter(|_| scope.machine.spec.role == MachineRole::ControlPlane) else {
+        return false;
+    };
+    details.domain.as_ref().is_some_and(|domain| domain.power == PowerState::Running)
+        && matches!(job_progress(&scope.guest, &started.token).await, Ok(JobProgress::Running) | Err(_))
+}
+
 /// Observes a machine that is being deleted.
 pub async fn observe_deletion(
     scope: &MachineScope,
@@ -447,18 +488,28 @@ pub async fn observe_deletion(
         _ => false,
     };
     details.lost = is_lost && machine::is_bootstrapped(&scope.machine) && !cluster_deleting;
+    let drain_overdue = scope.drain_period().is_some_and(|(_, end)| now >= end);
+    let has_outage = is_lost || scope.is_fenced() || Outage::of(&scope.machine.spec).is_some();
+    let etcd = if initialized
+        && !(cluster_deleting || has_outage || drain_overdue)
+        && may_join_etcd(scope, &details).await
+    {
+        Observed::Known(Membership::Needed("kubeadm is still adding the machine to etcd".to_owned()))
+    } else {
+        etcd::observe(scope, details.node.as_ref(), cluster_deleting, ctx).await
+    };
     let observed = MachineDeletion {
         paused: scope.cluster.spec.paused,
         cluster_deleting,
         retain,
         fenced: scope.is_fenced(),
-        has_outage: is_lost || scope.is_fenced() || Outage::of(&scope.machine.spec).is_some(),
+        has_outage,
         node,
         node_blocked,
         may_be_node,
         drain,
-        etcd: etcd::observe(scope, cluster_deleting, ctx).await,
-        drain_overdue: scope.drain_period().is_some_and(|(_, end)| now >= end),
+        etcd,
+        drain_overdue,
         domain,
         volumes,
         reserved: is_reserved(scope).await,

@@ -42,6 +42,10 @@ pub fn build(
         .clone()
         .or_else(|| outcome.shutdown_started.then_some(Time(now)))
         .filter(|_| is_stopping(scope, details));
+    let restarted_at = match decision {
+        Decision::Run(Effect::StartDomain) if old.node.is_some() => Some(Time(now)),
+        _ => old.restarted_at.clone().filter(|_| !details.node_is_current),
+    };
     let drain_started_at =
         old.drain_started_at.clone().or_else(|| outcome.drain_started.then_some(Time(now)));
     DevMachineStatus {
@@ -59,6 +63,7 @@ pub fn build(
             .or(old.provider_id.filter(|_| !is_deleting)),
         bootstrap,
         node: details.node.as_ref().map(node_info).or(old.node.filter(|_| !is_joining)),
+        restarted_at,
         shutdown_started_at,
         drain_started_at,
     }

@@ -192,8 +192,12 @@ impl SimulationRun {
     /// Returns true if the control plane was initialized. Users who know that do not resize it, even if the API server
     /// would allow it because the status was lost.
     fn is_initialized(&self, cluster: &str) -> bool {
-        let allocations = self.env.get("ConfigMap", &format!("{cluster}-allocations"));
-        let is_noted = allocations.is_some_and(|found| found.to_string().contains("initialized"));
+        let name = format!("{cluster}-allocations");
+        let owner = self.env.get("DevCluster", cluster).unwrap_or_default();
+        let allocations = self.env.get("ConfigMap", &name);
+        let backup = self.backups.get(&(uid(&owner).to_owned(), name));
+        let is_noted =
+            allocations.iter().chain(backup).any(|found| found.to_string().contains("initialized"));
         let machine = self.env.get("DevMachine", &format!("{cluster}-cp-0"));
         is_noted || machine.is_some_and(|found| found["status"]["bootstrap"]["phase"] == "Succeeded")
     }

@@ -2,7 +2,8 @@
 
 use seedbed_simulated_machines::Failure;
 use seedbed_simulation::Operator;
-use seedbed_simulation::harness::lose_machine;
+use seedbed_simulation::harness::{lose_machine, phase};
+use seedbed_simulation::objects::{cluster_upgrade, release};
 
 use super::*;
 
@@ -58,6 +59,31 @@ async fn lost_machines_are_replaced() {
     }
     settle(&env).await;
     assert_eq!(replaced(&env, &before), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn upgrade_continues_without_a_lost_control_plane() {
+    let (env, _operator) = cluster_of(3).await;
+    let before = uids(&env);
+    env.create(release(NEXT_VERSION)).unwrap();
+    env.create(cluster_upgrade("next", "demo", NEXT_VERSION)).unwrap();
+    until(&env, "started", async |env| phase(env, "next") == "ControlPlane").await;
+    lose_machine(&env, &env.get("DevMachine", "demo-cp-2").unwrap());
+    until(&env, "upgraded", async |env| phase(env, "next") == "Done").await;
+    settle(&env).await;
+    assert_eq!(replaced(&env, &before), 1);
+    assert_eq!(env.get("DevMachine", "demo-cp-2").unwrap()["spec"]["version"], NEXT_VERSION);
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_stays_while_etcd_cannot_be_asked() {
+    let (env, _operator) = cluster_of(3).await;
+    let before = uids(&env);
+    env.delete("Secret", "demo-etcd").unwrap();
+    reported(&env, "ClusterKeysMissing").await;
+    env.delete("DevMachine", "demo-cp-2").unwrap();
+    sleep(Duration::from_mins(15)).await;
+    assert_eq!(uids(&env), before);
 }
 
 #[tokio::test(start_paused = true)]

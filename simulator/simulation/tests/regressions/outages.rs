@@ -49,6 +49,8 @@ async fn killed_worker_is_started_again_and_joins_by_itself() {
         let annotations = json!({"seedbed.dev/restart": value});
         env.patch("DevMachine", WORKER, &json!({"metadata": {"annotations": annotations}})).unwrap();
         until(&env, "restarted", async |env| env.boot_count() == boots + number).await;
+        sleep(env.settings().timing.boot / 2).await;
+        assert!(!is_ready(&env, "DevMachine", WORKER), "{value}: Ready while the guest boots");
         until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
         sleep(Duration::from_mins(10)).await;
         assert_eq!(env.boot_count(), boots + number, "{value}: restarted more than once");

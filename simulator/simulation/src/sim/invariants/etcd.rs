@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{InvariantChecker, is_being_deleted};
 use crate::sim::api_address;
-use crate::sim::queries::{path, uid};
+use crate::sim::queries::{Objects, path, uid};
 
 impl InvariantChecker {
     /// Records that a fault deleted the disk of a machine.
@@ -43,10 +43,16 @@ impl InvariantChecker {
         }
     }
 
-    /// Returns true if the other members of a cluster that stays still count on the machine's vote.
-    pub(super) fn is_voter(&self, cluster: &Value, allocation: &Value) -> bool {
+    /// Returns true if the other members still count on the machine's vote, and the user keeps a control plane.
+    pub(super) fn is_voter(&self, objects: &Objects<'_>, cluster: &Value, allocation: &Value) -> bool {
         let members = self.members(cluster);
+        let stays = |machine: &Value| {
+            machine["spec"]["role"] == "ControlPlane"
+                && machine["spec"]["clusterRef"]["name"] == cluster["metadata"]["name"]
+                && !is_being_deleted(machine)
+        };
         !is_being_deleted(cluster)
+            && objects.all("DevMachine").any(stays)
             && members.len() > 1
             && members.iter().any(|member| allocation["ip"] == member.to_string())
     }

@@ -361,7 +361,7 @@ impl InvariantChecker {
                 }
                 let found = objects.by_uid("DevCluster", cluster).zip(state.allocations.get(machine));
                 if !call.is_late
-                    && found.is_some_and(|(cluster, allocation)| self.is_voter(cluster, allocation))
+                    && found.is_some_and(|(cluster, allocation)| self.is_voter(objects, cluster, allocation))
                 {
                     return Some("removes the domain of a member of etcd".to_owned());
                 }
