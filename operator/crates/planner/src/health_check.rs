@@ -72,7 +72,7 @@ pub fn check(settings: Option<&MachineHealthCheck>, machines: &[CheckedMachine])
         Some(machine) if machine.lost => Verdict::Lost(machine.name.clone()),
         Some(machine) => Verdict::Replace(machine.name.clone()),
         None => Verdict::Blocked(format!(
-            "the operator does not replace {}, because a majority of the control planes has to be Ready, and none of them being deleted",
+            "the operator does not replace {} until a majority of the control planes is Ready and none is being deleted",
             names()
         )),
     }

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn flannel_enforces_policies_only_if_its_chart_is_told_to() {
+    fn flannel_enforces_policies_only_if_its_chart_enables_them() {
         let enforces = |type_, values| enforces_policies(&Cni { type_, values: object(values) });
         assert_eq!(enforces(CniType::Flannel, json!({})), Some(false));
         assert_eq!(enforces(CniType::Flannel, json!({"netpol": {"enabled": true}})), Some(true));

@@ -71,12 +71,19 @@ pub fn condition(scope: &ClusterScope, state: &ObservedAddons) -> Option<Conditi
     });
     let missing: Vec<&str> =
         desired.iter().filter(|addon| !has_completed(jobs, addon)).map(|addon| addon.name.as_str()).collect();
+    let surplus = jobs
+        .iter()
+        .map(|existing| &existing.job.addon)
+        .find(|name| desired.iter().all(|addon| addon.name != **name));
     Some(match (failed, working) {
         (Some(message), _) => ConditionUpdate::new(type_, false, Reason::AddonFailed, message),
         (None, Some(message)) => ConditionUpdate::new(type_, false, Reason::InstallingAddons, message),
         (None, None) if !missing.is_empty() => {
             let message = format!("not installed yet: {}", missing.join(", "));
             ConditionUpdate::new(type_, false, Reason::InstallingAddons, message)
+        }
+        (None, None) if let Some(name) = surplus => {
+            ConditionUpdate::new(type_, false, Reason::InstallingAddons, format!("not removed yet: {name}"))
         }
         (None, None) => {
             let unready = match &scope.view.release_workloads {
