@@ -307,11 +307,13 @@ pub fn decide(observed: &MachineObservation) -> Decision {
             ),
         ),
         // With a new disk, the machine would never be its node again.
-        _ if has_joined && observed.root_volume == Observed::Known(false) => wait(
-            Reason::MachineLost,
-            "the host no longer has the machine's disk, so the machine has to be replaced",
-            RequeueHint::Later,
-        ),
+        _ if has_joined && !is_on(&observed.domain) && observed.root_volume == Observed::Known(false) => {
+            wait(
+                Reason::MachineLost,
+                "the host no longer has the machine's disk, so the machine has to be replaced",
+                RequeueHint::Later,
+            )
+        }
         _ if observed.fenced && is_on(&observed.domain) => Decision::Run(Effect::PowerOff),
         _ if observed.fenced => wait(
             Reason::RecoveringEtcd,
