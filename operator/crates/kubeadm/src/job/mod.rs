@@ -163,9 +163,10 @@ pub fn init(
     if !objects.is_empty() {
         let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
         files.push(GuestFile::public(OBJECTS_FILE, format!("{list:#}\n")));
+        // To validate a List, kubectl downloads the whole OpenAPI document, which an emulated API server cannot build in time.
         let _ = writeln!(
             kubeadm,
-            "  retry kubectl apply --server-side --kubeconfig {ADMIN_KUBECONFIG} -f {OBJECTS_FILE}"
+            "  retry kubectl apply --server-side --validate=false --kubeconfig {ADMIN_KUBECONFIG} -f {OBJECTS_FILE}"
         );
     }
     job(config.files, files, &kubeadm, Repeat::UntilSuccess, machine)
