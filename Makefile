@@ -65,7 +65,7 @@ clean-cache: ## Delete the cache of built binaries and images
 ##@ Test changes
 
 .PHONY: test
-test: ## Run all checks and tests of CI (about 20 minutes)
+test: ## Run all checks and tests of CI (about 40 minutes)
 	@hack/test
 
 .PHONY: e2e

@@ -544,18 +544,17 @@ pub fn decide_deletion(observed: &MachineDeletion) -> Decision {
         return Decision::Run(Effect::PowerOff);
     }
     if observed.may_be_node && !observed.cluster_deleting {
+        let can_leave = matches!(observed.etcd, Observed::Known(Membership::None | Membership::Removable));
+        // Others need the machine's data or its vote, and so does the API server that drains its node.
+        if !can_leave
+            && !observed.has_outage
+            && let Some(effect) = start(&observed.domain)
+        {
+            return Decision::Run(effect);
+        }
         let removal = decide_node_removal(observed);
         // The pods are gone. etcd must not wait for a member that is switched off.
         if matches!(removal, None | Some(Decision::Run(Effect::DeleteNode))) {
-            let can_leave =
-                matches!(observed.etcd, Observed::Known(Membership::None | Membership::Removable));
-            // Others need the machine's data or its vote, so it has to run until then.
-            if !can_leave
-                && !observed.has_outage
-                && let Some(effect) = start(&observed.domain)
-            {
-                return Decision::Run(effect);
-            }
             match known!(observed.etcd, Reason::EtcdUnavailable) {
                 Membership::None => {}
                 Membership::Removable => return Decision::Run(Effect::RemoveEtcdMember),

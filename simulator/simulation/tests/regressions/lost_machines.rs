@@ -86,6 +86,18 @@ async fn member_stays_while_etcd_cannot_be_asked() {
     assert_eq!(uids(&env), before);
 }
 
+/// The drain waited for the API, which waited for the vote of the machine that was drained.
+#[tokio::test(start_paused = true)]
+async fn deleted_member_is_started_for_the_quorum() {
+    let (env, _operator) = cluster_of(3).await;
+    set_others(&env, &json!({"powerState": "Halted"}));
+    sleep(Duration::from_mins(3)).await;
+    env.delete("DevMachine", "demo-cp-1").unwrap();
+    env.patch_spec("DevMachine", "demo-cp-1", &json!({"powerState": "Running"})).unwrap();
+    sleep(Duration::from_secs(90)).await;
+    assert!(child_api(&env).is_some(), "{}", env.describe_conditions());
+}
+
 #[tokio::test(start_paused = true)]
 async fn machine_that_lost_only_its_domain_stays() {
     let (env, _operator) = cluster_of(1).await;
