@@ -282,7 +282,7 @@ open_enum! {
         Etcd,
         /// Replaces the kubelets.
         Nodes,
-        /// Replaces kube-proxy and cluster DNS.
+        /// Replaces kube-proxy and cluster DNS, and updates the cluster's add-ons.
         Addons,
         /// Checks the upgraded cluster.
         Verify,

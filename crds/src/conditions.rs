@@ -181,7 +181,7 @@ reasons! {
     Isolated => "To reconnect the machine, set spec.network of the DevMachine to Connected.",
     /// The guest agent does not respond yet.
     WaitingForGuest => "Wait for the guest to boot. If it takes long, check its console with virsh console.",
-    /// The machine waits until the control plane accepts new nodes.
+    /// A machine or an add-on waits until the control plane is ready for it.
     WaitingForControlPlane => "Wait for the control plane. Its DevMachine shows the progress.",
     /// kubeadm is running.
     Bootstrapping => "Wait. The message names the step of kubeadm.",

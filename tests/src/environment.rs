@@ -148,7 +148,10 @@ impl TestEnvironment {
             Ok(seed_cluster) => {
                 let env = Self { seed_cluster, programs, options: up };
                 env.wait_for_operator();
-                env.load_addons();
+                // The add-ons of the sample would take most of the time of emulated processors.
+                if env.has_container_machines() {
+                    env.load_addons();
+                }
                 env
             }
             Err(error) => {
@@ -160,9 +163,8 @@ impl TestEnvironment {
     }
 
     /// Loads the images of add-ons in `SEEDBED_TEST_ADDONS`, if it is set.
-    fn load_addons(&self) {
-        if let Some(dir) = std::env::var_os("SEEDBED_TEST_ADDONS").filter(|_| self.options.machines.is_some())
-        {
+    pub fn load_addons(&self) {
+        if let Some(dir) = std::env::var_os("SEEDBED_TEST_ADDONS") {
             let images = Path::new(&dir).join("images");
             self.instance().load_archives(&self.seed_cluster.settings, &images).unwrap();
         }

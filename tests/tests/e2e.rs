@@ -34,6 +34,8 @@ mod environment;
 mod high_availability;
 #[path = "e2e/hypervisor.rs"]
 mod hypervisor;
+#[path = "e2e/network_policies.rs"]
+mod network_policies;
 #[path = "e2e/outages.rs"]
 mod outages;
 #[path = "e2e/outside.rs"]
@@ -163,6 +165,11 @@ fn main() -> ExitCode {
             pod_networks::flannel_connects_nodes,
         )
         .only_if(short),
+        Case::new(
+            "network policies: are enforced, or the cluster says why not",
+            network_policies::are_enforced,
+        )
+        .only_if(short || long),
         Case::new(
             "upgrade: three control planes answer while one is replaced",
             upgrades::three_control_planes_are_upgraded,

@@ -47,5 +47,5 @@ pub fn of_release(release: &KubernetesRelease) -> impl PartialEq + Send + use<> 
 
 /// Returns the values that clusters and pools depend on.
 pub fn of_upgrade(upgrade: &ClusterUpgrade) -> impl PartialEq + Send + use<> {
-    (upgrade.uid(), upgrade::progress(upgrade))
+    (upgrade.uid(), upgrade::progress(upgrade), upgrade::updates_addons(upgrade))
 }

@@ -3,7 +3,9 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{Approval, ClusterUpgrade, DevCluster, UpgradeRollback, UpgradeStep};
+use seedbed_crds::{
+    Approval, ClusterUpgrade, DevCluster, UpgradePhase, UpgradeRollback, UpgradeStep, UpgradeStepState,
+};
 use seedbed_planner::names::GENERATION_ANNOTATION;
 use seedbed_planner::upgrade::Version;
 use seedbed_planner::upgrade::execution::{Outcome, UpgradeState};
@@ -97,6 +99,12 @@ pub fn is_active(upgrade: &ClusterUpgrade, cluster_uid: &str) -> bool {
     let status = upgrade.status.as_ref();
     status.is_some_and(|status| status.cluster_uid.as_deref() == Some(cluster_uid))
         && progress(upgrade) == (true, None)
+}
+
+/// Returns true while the upgrade runs the step in which Helm updates the cluster's add-ons.
+pub fn updates_addons(upgrade: &ClusterUpgrade) -> bool {
+    let mut steps = upgrade.status.iter().flat_map(|status| &status.steps);
+    steps.any(|step| step.phase == UpgradePhase::Addons && step.state == UpgradeStepState::Running)
 }
 
 /// Returns whether the upgrade was started, and its outcome if it has completed.

@@ -4,6 +4,8 @@
 // Test helpers panic to fail the test that calls them.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "upgrade_matrix/addons.rs"]
+mod addons;
 #[path = "upgrade_matrix/faults.rs"]
 mod faults;
 #[path = "upgrade_matrix/regressions.rs"]

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use nix::sched::{CloneFlags, setns};
+use seedbed_tests::run_command;
 
 use super::environment::machine_command;
 
@@ -17,6 +18,9 @@ pub const ADDRESS: &str = "198.51.100.2";
 const GATEWAY: &str = "198.51.100.1/30";
 /// Another address of the web server, in the cluster's Service CIDR. No Service has it.
 pub const IN_SERVICE_CIDR: &str = "10.96.255.250";
+
+/// The rule that Docker's policy amounts to: this machine forwards no packet to the network.
+const NO_FORWARDING: [&str; 5] = ["FORWARD", "--out-interface", INTERFACE, "--jump", "DROP"];
 
 /// The network, which exists until this value is dropped.
 pub struct Outside {
@@ -38,6 +42,7 @@ impl Outside {
         ip(&["-netns", NAMESPACE, "address", "add", &format!("{IN_SERVICE_CIDR}/32"), "dev", "eth0"]);
         ip(&["-netns", NAMESPACE, "link", "set", "eth0", "up"]);
         ip(&["route", "add", IN_SERVICE_CIDR, "via", ADDRESS]);
+        run_command(machine_command("iptables").args(["--wait", "--insert"]).args(NO_FORWARDING)).unwrap();
         let requests = Arc::clone(&outside.requests);
         thread::spawn(move || serve(&requests));
         outside
@@ -56,6 +61,7 @@ impl Drop for Outside {
 }
 
 fn remove() {
+    let _ = machine_command("iptables").args(["--wait", "--delete"]).args(NO_FORWARDING).output();
     // Without its namespace, the interface remains until the thread of the web server ends.
     for arguments in [["link", "delete", INTERFACE], ["netns", "delete", NAMESPACE]] {
         let _ = machine_command("ip").args(arguments).output();

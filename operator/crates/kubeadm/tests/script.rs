@@ -60,7 +60,7 @@ impl Guest {
     fn new(name: &str, hostname: &str) -> Self {
         let root = scratch(name);
         fs::create_dir_all(root.join("bin")).unwrap();
-        for command in ["kubeadm", "kubectl", "systemctl", "ip", "sleep", "date", "update-ca-certificates"] {
+        for command in ["kubeadm", "kubectl", "systemctl", "ip", "sleep", "date"] {
             let path = root.join("bin").join(command);
             fs::write(&path, FAKE_COMMAND).unwrap();
             fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
@@ -90,7 +90,8 @@ impl Guest {
             .into_iter()
             .fold(job.script.clone(), |script, top| {
                 script.replace(&format!(" {top}"), &format!(" {root}{top}"))
-            });
+            })
+            .replace(" '/usr/local/", &format!(" '{root}/usr/local/"));
         Command::new("bash")
             .arg("-c")
             .arg(script)
@@ -282,24 +283,31 @@ fn join_does_not_retry_permanent_errors() {
 }
 
 #[test]
+fn containerd_trusts_the_authorities_of_the_user() {
+    let guest = Guest::new("script-authorities", "demo-workers-0");
+    let bundle = "/etc/ssl/certs/ca-certificates.crt";
+    guest.write(bundle, b"public\n");
+    let mut machine = machine("demo-workers-0");
+    machine.containerd.trusted_cas = vec![TrustedCa { name: "company".into(), pem: common::CA.into() }];
+    machine.files = vec![
+        GuestFile::public("/usr/local/share/ca-certificates/my team.crt", "no line break"),
+        GuestFile::public("/usr/local/share/ca-certificates/README", "no certificate"),
+    ];
+    assert_done(&guest.run(&join_job(&machine)));
+    let expected = format!("public\nno line break\n{}\n", common::CA.trim_end());
+    assert_eq!(fs::read_to_string(guest.path(bundle)).unwrap(), expected);
+    assert_eq!(guest.calls(), ["systemctl restart containerd.service", "kubeadm join --config"]);
+}
+
+#[test]
 fn user_commands_run_before_and_after_kubeadm() {
     let guest = Guest::new("script-commands", "demo-workers-0");
     guest.write("/run/cloud-init/result.json", b"{}");
     let mut machine = machine("demo-workers-0");
-    machine.containerd.trusted_cas = vec![TrustedCa { name: "company".into(), pem: common::CA.into() }];
     machine.pre_commands = vec!["echo \"before $(echo it\\'s)\" >> \"$ROOT/calls\"".into(), "cat".into()];
     machine.post_commands = vec!["echo 'after' >> \"$ROOT/calls\"".into()];
     assert_done(&guest.run(&join_job(&machine)));
-    assert_eq!(
-        guest.calls(),
-        [
-            "update-ca-certificates",
-            "systemctl restart containerd.service",
-            "before it's",
-            "kubeadm join --config",
-            "after"
-        ]
-    );
+    assert_eq!(guest.calls(), [CONTAINERD, "before it's", "kubeadm join --config", "after"]);
 }
 
 #[test]

@@ -40,6 +40,16 @@ pub struct AddonJob {
     pub state: ChildJobState,
 }
 
+impl AddonJob {
+    /// Returns true if the Job installs the current settings of its add-on, or removes an add-on that is no longer desired.
+    pub fn is_current(&self, desired: &[DesiredAddon]) -> bool {
+        match desired.iter().find(|addon| addon.name == self.addon) {
+            Some(addon) => self.revision == addon.revision,
+            None => self.revision == REMOVAL,
+        }
+    }
+}
+
 /// A change of the Jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AddonAction {
@@ -80,12 +90,21 @@ pub fn next(desired: &[DesiredAddon], observed: &AddonObservation) -> Option<Add
     next_job(desired, &observed.jobs)
 }
 
+/// Returns an add-on that was installed for another minor version of Kubernetes, and whose update has not finished.
+pub fn pending_update(jobs: &[AddonJob], kubernetes_minor: u32) -> Option<&str> {
+    let suffix = format!("-{kubernetes_minor}");
+    let is_finished = |addon: &str| {
+        let mut finished =
+            jobs.iter().filter(|job| job.addon == addon && job.state != ChildJobState::Running);
+        finished.any(|job| job.revision.ends_with(&suffix) || job.revision == REMOVAL)
+    };
+    let installed = jobs.iter().filter(|job| job.state == ChildJobState::Complete);
+    installed.map(|job| job.addon.as_str()).find(|addon| !is_finished(addon))
+}
+
 /// One Job runs at a time, so that add-ons take little memory and processor time from workloads.
 fn next_job(desired: &[DesiredAddon], jobs: &[AddonJob]) -> Option<AddonAction> {
-    let wanted = |job: &AddonJob| match desired.iter().find(|addon| addon.name == job.addon) {
-        Some(addon) => job.revision == addon.revision,
-        None => job.revision == REMOVAL,
-    };
+    let wanted = |job: &AddonJob| job.is_current(desired);
     let delete = |job: &AddonJob| AddonAction::DeleteJob(job.addon.clone(), job.revision.clone());
     // A Job that cannot finish, for example because its chart does not exist, must not block the one with the correction.
     if let Some(job) = jobs.iter().find(|job| job.state == ChildJobState::Running && !wanted(job)) {
@@ -107,17 +126,18 @@ fn next_job(desired: &[DesiredAddon], jobs: &[AddonJob]) -> Option<AddonAction> 
         }
     }
     let is_removed = |name: &str| desired.iter().all(|addon| addon.name != name);
-    let job = jobs.iter().find(|job| is_removed(&job.addon))?;
-    let removal = jobs.iter().find(|other| other.addon == job.addon && wanted(other));
-    match removal.map(|removal| &removal.state) {
-        None => Some(AddonAction::Remove(job.addon.clone())),
-        // The record of the removal is deleted last. Otherwise, the add-on would be removed again.
-        Some(ChildJobState::Complete) => {
-            let installation = jobs.iter().find(|other| other.addon == job.addon && !wanted(other));
-            installation.or(removal).map(delete)
+    jobs.iter().filter(|job| is_removed(&job.addon)).find_map(|job| {
+        let removal = jobs.iter().find(|other| other.addon == job.addon && wanted(other));
+        match removal.map(|removal| &removal.state) {
+            None => Some(AddonAction::Remove(job.addon.clone())),
+            // The record of the removal is deleted last. Otherwise, the add-on would be removed again.
+            Some(ChildJobState::Complete) => {
+                let installation = jobs.iter().find(|other| other.addon == job.addon && !wanted(other));
+                installation.or(removal).map(delete)
+            }
+            Some(_) => None,
         }
-        Some(_) => None,
-    }
+    })
 }
 
 #[cfg(test)]
@@ -182,6 +202,18 @@ mod tests {
     }
 
     #[test]
+    fn failed_removal_does_not_block_other_removals() {
+        let job = |addon: &str, revision: &str, state| AddonJob {
+            addon: addon.into(),
+            revision: revision.into(),
+            state,
+        };
+        let jobs =
+            [job("a", REMOVAL, ChildJobState::Failed(String::new())), job("b", "1", ChildJobState::Complete)];
+        assert_eq!(next(&[], &with_jobs(&jobs)), Some(AddonAction::Remove("b".into())));
+    }
+
+    #[test]
     fn certificate_is_issued_before_the_first_addon_is_installed() {
         let observed = AddonObservation { has_certificate: false, ..with_jobs(&[]) };
         assert_eq!(next(&[addon("a", "1")], &observed), Some(AddonAction::IssueCertificate));
@@ -216,6 +248,22 @@ mod tests {
             Some(AddonAction::Install("a".into())),
             "Helm renders the chart for the new version"
         );
+    }
+
+    #[test]
+    fn upgrade_waits_only_for_updates_of_installed_addons() {
+        use ChildJobState::{Complete, Failed, Running};
+        let job = |revision: &str, state| AddonJob { addon: "a".into(), revision: revision.into(), state };
+        for (jobs, expected) in [
+            (vec![job("1-35", Complete)], Some("a")),
+            (vec![job("1-35", Complete), job("1-36", Running)], Some("a")),
+            (vec![job("1-35", Complete), job("1-36", Complete)], None),
+            (vec![job("1-35", Complete), job("1-36", Failed(String::new()))], None),
+            (vec![job("1-35", Complete), job(REMOVAL, Complete)], None),
+            (vec![job("1-35", Running)], None),
+        ] {
+            assert_eq!(pending_update(&jobs, 36), expected, "{jobs:?}");
+        }
     }
 
     #[test]

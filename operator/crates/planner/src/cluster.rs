@@ -59,6 +59,8 @@ pub struct ClusterObservation {
     pub orphaned_nodes: bool,
     /// Whether a Job has to be created or deleted so that the cluster gets its add-ons.
     pub addons_outdated: bool,
+    /// Whether an upgrade is in the step that updates the add-ons.
+    pub upgrade_updates_addons: bool,
     /// Whether the kubeconfig Secret exists and has the current address of the API server.
     pub kubeconfig: bool,
     /// Whether the control plane was ever initialized.
@@ -328,9 +330,9 @@ fn decide_maintenance(observed: &ClusterObservation) -> Decision {
     {
         return Decision::Run(Effect::ReplaceUnhealthyMachine);
     }
-    // An upgrade restarts the API server, which interrupts Helm.
+    // The earlier steps of an upgrade restart the API server, which interrupts Helm.
     let is_upgrading = observed.upgrading || matches!(observed.version, Some(VersionDecision::InProgress(_)));
-    if observed.addons_outdated && !is_upgrading {
+    if observed.addons_outdated && (!is_upgrading || observed.upgrade_updates_addons) {
         return Decision::Run(Effect::ChangeAddons);
     }
     match &observed.version {
@@ -449,6 +451,7 @@ mod tests {
             missing_reservations: false,
             orphaned_nodes: false,
             addons_outdated: false,
+            upgrade_updates_addons: false,
             kubeconfig: false,
             initialized: false,
             initialized_persisted: false,

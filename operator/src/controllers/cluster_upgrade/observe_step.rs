@@ -6,8 +6,10 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
+use seedbed_crds::conditions::condition;
 use seedbed_crds::{OnFailureAfterCommit, RequestCounts, UpgradePhase, UpgradeStep, UpgradeStepState};
 use seedbed_planner::Observed;
+use seedbed_planner::addons::pending_update;
 use seedbed_planner::machine::Drain;
 use seedbed_planner::upgrade::Version;
 use seedbed_planner::upgrade::execution::{
@@ -22,6 +24,7 @@ use crate::child::{CORDONED_BY_ANNOTATION, nodes};
 use crate::hosts::guest_jobs::{JobProgress, job_progress};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
+use crate::resources::conditions::HasConditions;
 use crate::resources::machine::is_bootstrapped;
 use crate::resources::upgrade::{cluster_generation, missing_approval};
 
@@ -45,6 +48,7 @@ pub async fn observe(
         to: scope.to.to_string(),
         health: Health::NotChecked,
         monitored: SoakObservation::unknown("not observed"),
+        pending_addon: Observed::Known(None),
     };
     let mut targets = Vec::new();
     let Some(step) = upgrade_state.current().and_then(|index| upgrade_state.steps.get(index)) else {
@@ -80,6 +84,13 @@ pub async fn observe(
                 observed.machines.push(unknown_machine(&step.target.name, step, why));
             }
         }
+    }
+    let has_addons = scope.cluster.condition(condition::ADDONS_READY).is_some();
+    if step.phase == UpgradePhase::Addons && !is_rolling_back(step) && has_addons {
+        observed.pending_addon = Observed::from(scope.child.addon_jobs().await).map(|existing| {
+            let jobs: Vec<_> = existing.into_iter().map(|existing| existing.job).collect();
+            pending_update(&jobs, scope.to.minor).map(str::to_owned)
+        });
     }
     (observed, targets)
 }

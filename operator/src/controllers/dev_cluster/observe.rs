@@ -28,6 +28,7 @@ use crate::reconcile::{ControllerContext, file_contents};
 use crate::render::ClusterPlan;
 use crate::resources::cluster::is_initialized;
 use crate::resources::deletion::{blocked_by_finalizers, blocked_machine};
+use crate::resources::upgrade::updates_addons;
 use crate::resources::{machine, release, timing_profile};
 
 /// Observes a cluster that is not being deleted.
@@ -100,6 +101,11 @@ pub async fn observe(
         health: health_check::check(scope, ctx.clock.now()),
         endpoint_known: api_server.is_some(),
         addons_outdated: addons::next_action(scope, addons).is_some(),
+        upgrade_updates_addons: ctx
+            .caches
+            .active_upgrade(&scope.cluster)
+            .as_ref()
+            .is_some_and(updates_addons),
         upgrading: ctx.caches.active_upgrade(&scope.cluster).is_some(),
         version: upgrades::decide(scope, ctx),
         expired_upgrades: upgrades::expired(scope, ctx),

@@ -631,6 +631,7 @@ mod tests {
             missing_reservations: false,
             orphaned_nodes: false,
             addons_outdated: false,
+            upgrade_updates_addons: false,
             kubeconfig: true,
             initialized: true,
             initialized_persisted: true,

@@ -3,9 +3,15 @@
 //! The files arrive through the guest agent, because they can contain secrets. By then, most services are running and
 //! have read their configuration.
 
+use std::path::Path;
+
 use seedbed_guest_agent::GuestFile;
 
+use super::script::shell_quote;
 use crate::containerd::{REGISTRY_HOSTS_DIR, TRUSTED_CAS_DIR};
+
+/// The file from which programs read the certificate authorities that the machine trusts.
+const CA_BUNDLE: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 /// Services and the beginning of the paths of their configuration, in the order in which they are restarted. The kubelet is
 /// not one of them, because kubeadm starts it later.
@@ -34,9 +40,7 @@ pub(super) fn commands(files: &[GuestFile]) -> Vec<String> {
             commands.push(format!("systemctl restart {service}.service"));
         }
     }
-    if has(TRUSTED_CAS_DIR) {
-        commands.push("update-ca-certificates".to_owned());
-    }
+    commands.extend(trust_authorities(files));
     let configures_containerd = |file: &GuestFile| {
         file.path.starts_with("/etc/containerd/") && !file.path.starts_with(REGISTRY_HOSTS_DIR)
     };
@@ -47,6 +51,21 @@ pub(super) fn commands(files: &[GuestFile]) -> Vec<String> {
         || files.iter().any(configures_containerd);
     commands.push(format!("systemctl {} containerd.service", if restarts { "restart" } else { "start" }));
     commands
+}
+
+/// Returns the command that appends the certificate authorities among the files to the bundle, each with a final line break.
+///
+/// `update-ca-certificates` would write the same bundle, but it starts a thousand processes to do so. That takes longer than
+/// `kubeadm join`.
+fn trust_authorities(files: &[GuestFile]) -> Option<String> {
+    let authorities: Vec<_> = files
+        .iter()
+        .map(|file| Path::new(&file.path))
+        .filter(|path| path.starts_with(TRUSTED_CAS_DIR) && path.extension() == Some("crt".as_ref()))
+        .map(|path| shell_quote(&path.to_string_lossy()))
+        .collect();
+    (!authorities.is_empty())
+        .then(|| format!(r"sed --separate '$a\' {} >> {CA_BUNDLE}", authorities.join(" ")))
 }
 
 #[cfg(test)]
@@ -70,11 +89,5 @@ mod tests {
             let found = commands(&[GuestFile::public(path, "")]).join(", ");
             assert_eq!(found.replace("systemctl ", "").replace(".service", ""), expected, "{path}");
         }
-    }
-
-    #[test]
-    fn containerd_restarts_after_trusted_cas_change() {
-        let ca = GuestFile::public("/usr/local/share/ca-certificates/company.crt", "");
-        assert_eq!(commands(&[ca]), ["update-ca-certificates", "systemctl restart containerd.service"]);
     }
 }

@@ -196,7 +196,8 @@ impl StepBuilder<'_> {
     }
 
     fn addons(&self) -> UpgradeStep {
-        let message = format!("replace kube-proxy and CoreDNS with those of {}", self.to);
+        let message =
+            format!("replace kube-proxy and CoreDNS with those of {}, and update the add-ons", self.to);
         self.change(UpgradePhase::Addons, self.cluster(), message)
     }
 

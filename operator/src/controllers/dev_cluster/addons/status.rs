@@ -12,6 +12,7 @@ use seedbed_workloads::{ReleaseWorkload, unready};
 use super::{AddonState, ObservedAddons, desired};
 use crate::child::ExistingAddonJob;
 use crate::controllers::dev_cluster::scope::ClusterScope;
+use crate::resources::conditions::HasConditions;
 
 /// Returns true if the add-on is installed with its current settings.
 pub fn is_installed(scope: &ClusterScope, state: &ObservedAddons, name: &str) -> bool {
@@ -44,6 +45,12 @@ pub fn is_working(state: &ObservedAddons) -> bool {
     jobs.any(|existing| existing.job.state == ChildJobState::Running)
 }
 
+/// Returns false until the operator has read the add-ons in the child cluster for the first time.
+fn was_observed(cluster: &DevCluster) -> bool {
+    let last = cluster.condition(condition::ADDONS_READY);
+    last.is_some_and(|last| last.reason != Reason::WaitingForControlPlane.as_str())
+}
+
 /// Returns the condition, unless the cluster neither has nor had add-ons.
 pub fn condition(scope: &ClusterScope, state: &ObservedAddons) -> Option<ConditionUpdate> {
     let type_ = condition::ADDONS_READY;
@@ -51,13 +58,21 @@ pub fn condition(scope: &ClusterScope, state: &ObservedAddons) -> Option<Conditi
         Some(ConditionUpdate::new(type_, Status::Unknown, Reason::ChildClusterUnreachable, why.clone()))
     };
     let AddonState { jobs, version, .. } = match state.as_ref()? {
+        Observed::Unknown(why) if !was_observed(&scope.cluster) => {
+            return Some(ConditionUpdate::new(
+                type_,
+                false,
+                Reason::WaitingForControlPlane,
+                format!("not installed yet: {why}"),
+            ));
+        }
         Observed::Unknown(why) => return unknown(why),
         Observed::Known(state) => state,
     };
     let desired = desired(&scope.cluster, *version);
     let job_of = |job: &AddonJob| format!("Job kube-system/{}", addon_job(&job.addon, &job.revision));
     let failed = jobs.iter().find_map(|existing| match &existing.job.state {
-        ChildJobState::Failed(why) => {
+        ChildJobState::Failed(why) if existing.job.is_current(&desired) => {
             let why = existing.last_failure.as_ref().unwrap_or(why);
             Some(format!("{}: {} failed: {why}", existing.job.addon, job_of(&existing.job)))
         }

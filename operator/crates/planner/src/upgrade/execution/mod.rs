@@ -25,6 +25,7 @@ use seedbed_crds::{
 };
 
 use super::effect::Effect;
+use crate::Observed;
 use crate::decision::{Decision, RequeueHint, Wait, stalled};
 use crate::names;
 pub use events::{UpgradeEvent, events_between};
@@ -98,6 +99,8 @@ pub struct UpgradeObservation {
     pub health: Health,
     /// What the `Soak` step monitors in addition.
     pub monitored: SoakObservation,
+    /// An add-on that Helm has yet to update in the `Addons` step.
+    pub pending_addon: Observed<Option<String>>,
 }
 
 /// The next step of an upgrade.

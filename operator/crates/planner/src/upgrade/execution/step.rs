@@ -19,6 +19,8 @@ const JOB_TIMEOUT: SignedDuration = SignedDuration::from_mins(45);
 const START_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 /// How long the verification can fail before it needs the user.
 const VERIFY_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
+/// How long the upgrade waits for Helm. A chart must not keep a working cluster from its new version: Helm continues afterwards.
+const ADDONS_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 /// How long a machine can wait for something other than its job before it needs the user.
 const WAIT_TIMEOUT: SignedDuration = SignedDuration::from_mins(30);
 
@@ -56,8 +58,22 @@ pub(super) fn run_step(
         UpgradePhase::Preflight => StepAction::Done,
         UpgradePhase::Soak => soak(step, observed, since, now),
         UpgradePhase::Verify if !rollback => verify(observed, since, now),
-        _ => machines(step, Task::of(step.phase, drained, rollback), rollback, observed, now),
+        _ => match machines(step, Task::of(step.phase, drained, rollback), rollback, observed, now) {
+            StepAction::Done if since < ADDONS_TIMEOUT => wait_for_addons(&observed.pending_addon),
+            action => action,
+        },
     }
+}
+
+fn wait_for_addons(pending: &Observed<Option<String>>) -> StepAction {
+    let message = match pending {
+        Observed::Known(None) => return StepAction::Done,
+        Observed::Known(Some(addon)) => {
+            format!("updating the add-on {addon}: see the condition AddonsReady of the DevCluster")
+        }
+        Observed::Unknown(why) => format!("cannot read the state of the add-ons: {why}"),
+    };
+    StepAction::Wait(Wait::new(Reason::Upgrading, message))
 }
 
 fn elapsed(step: &UpgradeStep, now: Timestamp) -> SignedDuration {

@@ -168,6 +168,7 @@ impl Trial {
             to: TO.into(),
             health: self.health.clone(),
             monitored: self.monitored.clone(),
+            pending_addon: Observed::Known(None),
         }
     }
 
