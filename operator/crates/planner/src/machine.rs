@@ -598,11 +598,11 @@ fn is_on(domain: &Observed<Option<Domain>>) -> bool {
     matches!(domain, Observed::Known(Some(Domain { power, foreign_owner: None, .. })) if *power != Power::Off)
 }
 
-/// Returns the next effect until the machine runs; none if it runs or does not exist.
+/// Returns the next effect until the machine runs and is connected; none if it does not exist.
 fn start(domain: &Observed<Option<Domain>>) -> Option<Effect> {
     let domain = domain.known()?.as_ref().filter(|domain| domain.foreign_owner.is_none())?;
     match domain.power {
-        Power::Running => None,
+        Power::Running => (!domain.connected).then_some(Effect::Connect),
         Power::Off => Some(Effect::StartDomain),
         Power::Paused => Some(Effect::ResumeDomain),
         Power::Crashed => Some(Effect::PowerOff),

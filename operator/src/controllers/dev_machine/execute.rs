@@ -349,7 +349,10 @@ async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), 
             plan.join_control_plane(&keys, token, &contents)
         }
         MachineRole::ControlPlane => plan.init(&keys, token, &contents),
-        MachineRole::Worker => plan.join(&keys.ca.cert_pem, token, &contents),
+        MachineRole::Worker => {
+            join::delete_node_of_predecessor(scope).await?;
+            plan.join(&keys.ca.cert_pem, token, &contents)
+        }
     }
     .map_err(|e| ReconcileError::step(StepKind::Render, e))?;
     if mutation!(LogSecret) {

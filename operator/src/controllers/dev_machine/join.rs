@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use seedbed_crds::{BootstrapStatus, MachineRole};
 use seedbed_pki::ClusterPki;
 use seedbed_pki::token::BootstrapToken;
-use seedbed_planner::Observed;
+use seedbed_planner::{Observed, names};
 use sha2::{Digest, Sha256};
 
 use super::scope::MachineScope;
@@ -55,6 +55,25 @@ pub async fn ensure_join_token(
     };
     let expires = ctx.clock.now() + SignedDuration::from_secs(i64::from(TOKEN_TTL_SECONDS));
     child.ensure_token(token, expires, &format!("join of {}", scope.name())).await?;
+    Ok(())
+}
+
+/// Deletes the node of an earlier machine with the same name, which was deleted while the API server was unreachable. The
+/// kubelet would take over that node, with its provider ID, pod CIDR and cordon.
+pub async fn delete_node_of_predecessor(scope: &MachineScope) -> Result<(), ReconcileError> {
+    let child = scope.child.as_ref().ok_or_else(no_address)?;
+    let (name, host) = (scope.name(), &scope.machine.spec.host_ref.name);
+    let node = match child.cached_node(&name) {
+        Observed::Known(node) => node,
+        Observed::Unknown(_) => child.get_node(&name).await?,
+    };
+    if let Some(node) = node
+        && let Some(id) = node.spec.as_ref().and_then(|spec| spec.provider_id.as_deref())
+        && names::is_on_host(id, host)
+        && scope.allocation().is_some_and(|own| id != names::provider_id(host, &own.domain_uuid))
+    {
+        child.delete_node(&name, &metadata::uid(&node)).await?;
+    }
     Ok(())
 }
 

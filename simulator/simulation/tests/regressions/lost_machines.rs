@@ -99,6 +99,17 @@ async fn deleted_member_is_started_for_the_quorum() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn deleted_member_is_connected_for_the_quorum() {
+    let (env, _operator) = cluster_of(3).await;
+    set_others(&env, &json!({"network": "Isolated"}));
+    sleep(Duration::from_mins(3)).await;
+    env.delete("DevMachine", "demo-cp-1").unwrap();
+    env.patch_spec("DevMachine", "demo-cp-1", &json!({"network": "Connected"})).unwrap();
+    sleep(Duration::from_secs(90)).await;
+    assert!(child_api(&env).is_some(), "{}", env.describe_conditions());
+}
+
+#[tokio::test(start_paused = true)]
 async fn machine_that_lost_only_its_domain_stays() {
     let (env, _operator) = cluster_of(1).await;
     let before = uids(&env);

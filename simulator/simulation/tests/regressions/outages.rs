@@ -133,3 +133,21 @@ async fn only_control_plane_with_data_is_deleted_after_another_has_joined() {
     })
     .await;
 }
+
+/// The new worker took over the node of the old one, which nobody could delete without the API server.
+#[tokio::test(start_paused = true)]
+async fn worker_that_is_replaced_without_the_api_gets_a_new_node() {
+    let env = environment();
+    let _operator = env.start_operator();
+    ready_with(&env, 1).await;
+    env.patch_spec("DevMachine", "demo-cp-0", &json!({"powerState": "Halted"})).unwrap();
+    until(&env, "halted", async |env| child_api(env).is_none()).await;
+    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 0})).unwrap();
+    until(&env, "deleted", async |env| env.get("DevMachine", WORKER).is_none()).await;
+    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 1})).unwrap();
+    until(&env, "created", async |env| env.get("DevMachine", WORKER).is_some()).await;
+    env.patch_spec("DevMachine", "demo-cp-0", &json!({"powerState": "Running"})).unwrap();
+    until(&env, "Ready", async |env| is_ready(env, "DevMachine", WORKER)).await;
+    let node = get_in_child(&env, "nodes", "", WORKER).unwrap();
+    assert_eq!(node["spec"]["providerID"], env.get("DevMachine", WORKER).unwrap()["status"]["providerID"]);
+}
