@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::{AbortHandle, abortable};
@@ -15,7 +16,12 @@ use crate::child::{
     ChildCluster, ChildClusterError, ChildClusters, ClusterCredentials, ClusterKey, EtcdClient,
 };
 use crate::runtime::broadcaster::Broadcaster;
+use crate::runtime::ttl_cache::TtlCache;
 use crate::runtime::{Clock, Tasks};
+
+/// The delay of watches that replace others which have just started. New watches trigger reconciles. Without the delay, a
+/// reconcile that disconnects the cluster and then fails would run again at once, in spite of its backoff.
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// Creates a client of a child cluster.
 type Connect =
@@ -27,6 +33,7 @@ pub struct ClusterCache {
     tasks: Arc<dyn Tasks>,
     connect: Connect,
     connections: Mutex<HashMap<ClusterKey, Connection>>,
+    recently_connected: TtlCache<()>,
     triggers: Broadcaster<ClusterKey>,
 }
 
@@ -57,6 +64,7 @@ impl ClusterCache {
             tasks,
             connect: Box::new(connect),
             connections: Mutex::default(),
+            recently_connected: TtlCache::with_ttl(RECONNECT_DELAY),
             triggers: Broadcaster::default(),
         }
     }
@@ -77,7 +85,15 @@ impl ClusterCache {
             clock: self.clock.clone(),
             triggers: self.triggers.clone(),
         };
-        let (work, watcher) = abortable(watcher.run());
+        let (name, now) = (key.to_string(), self.clock.elapsed());
+        let is_repeated = self.recently_connected.get(&name, now).is_some();
+        self.recently_connected.insert(&name, (), now);
+        let (work, watcher) = abortable(async move {
+            if is_repeated {
+                watcher.clock.sleep(RECONNECT_DELAY).await;
+            }
+            watcher.run().await;
+        });
         self.tasks.spawn(
             "child-watch",
             Box::pin(async move {
@@ -123,5 +139,32 @@ impl ChildClusters for ClusterCache {
 
     fn triggers(&self) -> BoxStream<'static, ClusterKey> {
         self.triggers.subscribe().boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::client::Body;
+
+    use super::*;
+    use crate::runtime::{SystemClock, TokioTasks};
+
+    #[tokio::test(start_paused = true)]
+    async fn reconcile_that_disconnects_does_not_trigger_itself_at_once() {
+        let cache = ClusterCache::new(Arc::new(SystemClock::new()), Arc::new(TokioTasks), |_, _| {
+            let refuse = |_| async { Err::<http::Response<Body>, _>(std::io::Error::other("refused")) };
+            Ok(Client::new(tower::service_fn(refuse), "default"))
+        });
+        let key = ClusterKey { namespace: "default".into(), name: "demo".into() };
+        let [endpoint, ca_pem, certificate_pem, key_pem] = Default::default();
+        let credentials = ClusterCredentials { endpoint, ca_pem, certificate_pem, key_pem };
+        let started = tokio::time::Instant::now();
+        for _ in 0..10 {
+            let mut triggers = cache.triggers();
+            cache.cluster(&key, &credentials).unwrap();
+            triggers.next().await;
+            cache.disconnect(&key);
+        }
+        assert!(started.elapsed() >= RECONNECT_DELAY * 4);
     }
 }

@@ -204,6 +204,9 @@ pub fn artifact_volume(sha256: &str, extension: &str) -> String {
     format!("seedbed-base-{sha256}.{extension}")
 }
 
+/// The name of the job that runs kubeadm, for [`job_token`].
+pub const BOOTSTRAP_JOB: &str = "bootstrap";
+
 /// Returns the name of a job in a guest. The same step, machine and attempt always give the same name, so
 /// that no job runs twice.
 pub fn job_token(cluster_uid: &str, machine_uid: &str, step: &str, attempt: i32) -> String {

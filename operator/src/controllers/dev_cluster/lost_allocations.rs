@@ -2,14 +2,17 @@
 //! network on the host still reserves the address of each machine, and everything else follows from the address.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use seedbed_crds::{DevCluster, DevMachine};
-use seedbed_hypervisor::NetworkInfo;
+use seedbed_hypervisor::{Hypervisor, NetworkInfo, PowerState};
 use seedbed_planner::allocation::{self, Allocations};
 use seedbed_planner::names;
 
 use super::scope::{self, ClusterScope};
 use crate::error::{ReconcileError, StepKind};
+use crate::hosts::guest::guest_of;
+use crate::hosts::guest_jobs::{JobProgress, job_progress};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::resources::cluster::is_initialized;
@@ -38,14 +41,48 @@ pub async fn restore(scope: &ClusterScope, ctx: &ControllerContext) -> Result<()
     let machines = scope::list_machines(cluster, ctx).await?;
     let network = hypervisor.network(&scope.network()).await?;
     let found = stored.as_ref().map(|stored| &stored.allocations);
-    let restored = with_reserved_addresses(cluster, found, &machines, network.as_ref())
+    let mut restored = with_reserved_addresses(cluster, found, &machines, network.as_ref())
         .map_err(|message| ReconcileError::step(StepKind::Allocations, message))?;
     match &stored {
-        None => ctx.cluster_state.create_allocations(cluster, &restored).await,
+        None => {
+            if let Some(initialized) = ask_guest(cluster, &machines, hypervisor, ctx).await? {
+                restored.initialized = initialized;
+            }
+            ctx.cluster_state.create_allocations(cluster, &restored).await
+        }
         Some(stored) if stored.allocations != restored => {
             ctx.cluster_state.write_allocations(cluster, stored, &restored).await
         }
         Some(_) => Ok(()),
+    }
+}
+
+/// Returns whether kubeadm succeeded in the only control plane, if no status says so: a status without that record can be
+/// new, or written after the old one was lost. Returns none if the statuses know it, or if the machine is switched off.
+async fn ask_guest(
+    cluster: &DevCluster,
+    machines: &[DevMachine],
+    hypervisor: &Arc<dyn Hypervisor>,
+    ctx: &ControllerContext,
+) -> Result<Option<bool>, ReconcileError> {
+    let [only] = machine::control_planes(machines)[..] else { return Ok(None) };
+    if is_initialized(cluster, None) || machine::bootstrap(only).is_some() {
+        return Ok(None);
+    }
+    let (domain, owner, guest) = guest_of(only, cluster, hypervisor.clone(), &ctx.clock);
+    let running = hypervisor.domain(&domain).await?.filter(|domain| domain.power == PowerState::Running);
+    if !running.and_then(|domain| domain.owner).is_some_and(|found| found.same_machine(&owner)) {
+        return Ok(None);
+    }
+    let mut attempt = 0;
+    loop {
+        attempt += 1;
+        let token = names::job_token(&owner.cluster_uid, &metadata::uid(only), names::BOOTSTRAP_JOB, attempt);
+        match job_progress(&guest, &token).await? {
+            JobProgress::Succeeded => return Ok(Some(true)),
+            JobProgress::NotStarted | JobProgress::Running => return Ok(Some(false)),
+            JobProgress::Failed(_) | JobProgress::Interrupted(_) => {}
+        }
     }
 }
 
@@ -110,8 +147,10 @@ fn with_reserved_addresses(
 /// Returns true unless the control plane was certainly never initialized. The control plane of a cluster that lost its
 /// status, too, is never replaced.
 fn may_have_data(cluster: &DevCluster, machines: &[DevMachine]) -> bool {
+    // Only an initialized cluster gets further control planes.
+    let is_proof = |m: &DevMachine| machine::is_bootstrapped(m) || machine::control_plane_index(m) > Some(0);
     cluster.status.as_ref().is_none_or(|status| status.initialized)
-        || machine::control_planes(machines).into_iter().any(machine::is_bootstrapped)
+        || machine::control_planes(machines).into_iter().any(is_proof)
 }
 
 #[cfg(test)]

@@ -125,7 +125,7 @@ impl MachineScope {
         names::job_token(
             &metadata::uid(&self.cluster),
             &machine.unwrap_or_else(|| metadata::uid(&self.machine)),
-            "bootstrap",
+            names::BOOTSTRAP_JOB,
             attempt,
         )
     }

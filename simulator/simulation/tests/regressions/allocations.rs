@@ -75,3 +75,24 @@ async fn old_backup_of_the_allocations_is_completed() {
     let after = env.inventory().await.networks[0].reservations.clone();
     assert_eq!((&after[..3], after.len()), (&before[..], 4));
 }
+
+/// The new status said "not initialized", so the operator replaced the control plane to give it the new version.
+#[tokio::test(start_paused = true)]
+async fn paused_cluster_keeps_its_data_without_allocations_and_statuses() {
+    let env = environment();
+    let operator = env.start_operator();
+    ready_with(&env, 1).await;
+    let uid = || env.get("DevMachine", "demo-cp-0").unwrap()["metadata"]["uid"].clone();
+    let before = uid();
+    operator.kill();
+    env.create(seedbed_simulation::objects::release("v1.36.0")).unwrap();
+    env.patch_spec("DevCluster", "demo", &json!({"paused": true, "version": "v1.36.0"})).unwrap();
+    env.delete("ConfigMap", CONFIG_MAP).unwrap();
+    env.clear_status("DevCluster", "demo").unwrap();
+    env.clear_status("DevMachine", "demo-cp-0").unwrap();
+    let _operator = env.start_operator();
+    sleep(Duration::from_mins(2)).await;
+    env.patch_spec("DevCluster", "demo", &json!({"paused": false})).unwrap();
+    until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
+    assert_eq!(uid(), before);
+}

@@ -44,6 +44,8 @@ struct State {
     changed: BTreeMap<String, Duration>,
     /// When a user last changed version or control plane of a cluster that was not initialized, by UID.
     control_plane_changed: BTreeMap<String, Duration>,
+    /// Earlier values of `spec.controlPlane.replicas` and until when they applied, by UID.
+    earlier_replicas: BTreeMap<String, Vec<(u64, Duration)>>,
     /// UID of the cluster for each machine that ever existed, by the machine's UID.
     machines: BTreeMap<String, String>,
     /// The last allocation of each machine, by the machine's UID.
@@ -464,6 +466,11 @@ impl State {
                 if before.is_some_and(differs) && !self.initialized.contains(&id) {
                     self.control_plane_changed.insert(id.clone(), now);
                 }
+                if let Some(replicas) =
+                    before.filter(|before| differs(before)).and_then(control_plane_replicas)
+                {
+                    self.earlier_replicas.entry(id.clone()).or_default().push((replicas, now));
+                }
                 if is_initialized(object) {
                     self.initialized.insert(id.clone());
                 }
@@ -651,6 +658,10 @@ fn identity_violation(
     })
 }
 
+fn control_plane_replicas(cluster: &Value) -> Option<u64> {
+    cluster["spec"]["controlPlane"]["replicas"].as_u64()
+}
+
 /// Returns the violation if the operator deletes a machine that it must keep.
 fn deletion_violation(
     machine: &Value,
@@ -676,7 +687,10 @@ fn deletion_violation(
                 && !is_being_deleted(other)
         };
         let others = objects.all("DevMachine").filter(is_another).count() as u64;
-        let is_surplus = others > 0 && Some(others) >= cluster["spec"]["controlPlane"]["replicas"].as_u64();
+        // A deletion can also arrive after the user has raised the number again.
+        let earlier = state.earlier_replicas.get(uid(cluster)).into_iter().flatten();
+        let recent = earlier.filter(|(_, until)| is_recent(Some(until))).map(|(replicas, _)| *replicas);
+        let is_surplus = others > 0 && Some(others) >= recent.chain(control_plane_replicas(cluster)).min();
         let is_replaced = is_unhealthy && others > 1;
         return (state.initialized.contains(uid(cluster)) && !is_requested && !is_surplus && !is_replaced).then(|| {
             format!(
