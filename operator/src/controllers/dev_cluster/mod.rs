@@ -19,6 +19,7 @@ use std::time::Duration;
 use kube::Api;
 use kube::runtime::controller::Action;
 use seedbed_crds::{DeletionPolicy, DevCluster};
+use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::{self, Decision};
 use seedbed_planner::effect::Effect as _;
 use seedbed_planner::health_check::Verdict;
@@ -28,7 +29,7 @@ use crate::error::ReconcileError;
 use crate::kube_ext::events::EventType;
 use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::describe;
-use crate::reconcile::decision::{execute_decision, requeue_after};
+use crate::reconcile::decision::{POLL_INTERVAL, execute_decision, requeue_after};
 use crate::reconcile::runner::run_controller;
 use crate::reconcile::write_status::write_status;
 use crate::reconcile::{ControllerContext, finalizer};
@@ -73,7 +74,7 @@ async fn reconcile(cached: &DevCluster, ctx: &ControllerContext) -> Result<Actio
         let (effect, work) = (cluster::Effect::AddFinalizer, execute::add_finalizer(&cluster, ctx));
         return match effect::execute(describe(&cluster), effect, work).await {
             Ok(()) => Ok(Action::requeue(Duration::ZERO)),
-            Err(error) => report_failure(&api, &cluster, effect.describe(), error, ctx).await,
+            Err(error) => report_failure(&api, &cluster, None, effect.describe(), error, ctx).await,
         };
     }
     let scope = scope::load(cluster, ctx).await?;
@@ -95,11 +96,20 @@ async fn reconcile_normal(
     let addons = addons::observe(scope, ctx).await;
     let observed = match observe::observe(scope, &addons, ctx).await {
         Ok(observed) => observed,
-        Err(error) => return report_failure(api, &scope.cluster, OBSERVATION, error, ctx).await,
+        Err(error) => {
+            return report_failure(api, &scope.cluster, scope.allocations(), OBSERVATION, error, ctx).await;
+        }
     };
     let execute = |effect| execute::execute(effect, observed.recovery.as_ref(), scope, ctx);
     let (decision, (), error) =
         execute_decision(cluster::decide(&observed), &scope.cluster, ctx, execute).await;
+    if decision == Decision::Run(cluster::Effect::RestoreAllocations)
+        && error.is_none()
+        && !observed.initialized
+    {
+        // The restored allocations may know better than the status that follows from this observation.
+        return Ok(Action::requeue(POLL_INTERVAL));
+    }
     let pools = ctx.caches.pools_of_cluster(&scope.cluster);
     let input = status::StatusInput {
         scope,
@@ -131,7 +141,9 @@ async fn reconcile_delete(
     let cluster = &scope.cluster;
     let observed = match observe::observe_deletion(scope, ctx).await {
         Ok(observed) => observed,
-        Err(error) => return report_failure(api, cluster, OBSERVATION, error, ctx).await,
+        Err(error) => {
+            return report_failure(api, cluster, scope.allocations(), OBSERVATION, error, ctx).await;
+        }
     };
     let decision = cluster::decide_deletion(&observed);
     let is_last = decision == Decision::Run(cluster::Effect::RemoveFinalizer);
@@ -163,6 +175,7 @@ async fn reconcile_delete(
 async fn report_failure(
     api: &Api<DevCluster>,
     cluster: &DevCluster,
+    allocations: Option<&Allocations>,
     operation: &str,
     error: ReconcileError,
     ctx: &ControllerContext,
@@ -170,7 +183,9 @@ async fn report_failure(
     if error.is_permanent()
         && let Some(failure) = ctx.statuses.publish_failure(cluster, operation, &error).await
     {
-        let status = status::build_failure(cluster, failure, ctx.clock.now());
+        let mut status = status::build_failure(cluster, failure, ctx.clock.now());
+        // The old status may have been lost.
+        status.initialized = is_initialized(cluster, allocations);
         ctx.statuses.write_throttled(api, cluster, status).await?;
     }
     Err(error)
