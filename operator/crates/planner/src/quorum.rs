@@ -81,6 +81,12 @@ pub fn loss(members: &[Member]) -> Option<Wait> {
         );
         return Some(Wait { stalled: true, ..Wait::new(Reason::MachineLost, message) });
     }
+    // The last member is deleted together with those that were joining it. That needs no quorum, and leaves nothing to recover.
+    if members.iter().all(|member| member.deleting)
+        && members.iter().filter(|member| member.joined).count() <= 1
+    {
+        return None;
+    }
     let remaining = || voters.iter().filter(|member| member.absence().is_none());
     let best = remaining().rev().max_by_key(|member| member.status.map(|status| status.applied_index))?;
     let responding = voters.iter().filter(|member| member.status.is_some()).count();
