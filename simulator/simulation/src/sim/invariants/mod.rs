@@ -362,7 +362,9 @@ impl InvariantChecker {
                     return Some("removes the domain of a machine that is not being deleted".to_owned());
                 }
                 let found = objects.by_uid("DevCluster", cluster).zip(state.allocations.get(machine));
+                // The address of a machine that no longer exists may belong to a member by now.
                 if !call.is_late
+                    && objects.by_uid("DevMachine", machine).is_some()
                     && found.is_some_and(|(cluster, allocation)| self.is_voter(objects, cluster, allocation))
                 {
                     return Some("removes the domain of a member of etcd".to_owned());
