@@ -58,7 +58,7 @@ pub async fn restore(scope: &ClusterScope, ctx: &ControllerContext) -> Result<()
 }
 
 /// Returns whether kubeadm succeeded in the only control plane, if no status says so: a status without that record can be
-/// new, or written after the old one was lost. Returns none if the statuses know it, or if the machine is switched off.
+/// new, or written after the old one was lost. Returns none if the objects show it, or if the machine is switched off.
 async fn ask_guest(
     cluster: &DevCluster,
     machines: &[DevMachine],
@@ -66,7 +66,8 @@ async fn ask_guest(
     ctx: &ControllerContext,
 ) -> Result<Option<bool>, ReconcileError> {
     let [only] = machine::control_planes(machines)[..] else { return Ok(None) };
-    if is_initialized(cluster, None) || machine::bootstrap(only).is_some() {
+    let is_first = machine::control_plane_index(only) == Some(0);
+    if is_initialized(cluster, None) || machine::bootstrap(only).is_some() || !is_first {
         return Ok(None);
     }
     let (domain, owner, guest) = guest_of(only, cluster, hypervisor.clone(), &ctx.clock);

@@ -547,8 +547,9 @@ fn check_event(
     }
     state.remember(kind, object, before, now);
     let is_lost = author.is_none() && before.is_some_and(is_initialized) && !is_initialized(object);
-    if is_lost && !allocations::is_initialized_recorded(store, name) {
-        // Without status and allocations, nobody can know that the cluster was initialized.
+    let was_lost = before.is_some_and(|before| before["status"].is_null()) && !is_initialized(object);
+    if kind == "DevCluster" && (is_lost || was_lost) && !allocations::is_initialized_recorded(store, name) {
+        // Without status and allocations, whichever was lost first, no object says that the cluster was initialized.
         state.initialized.remove(id);
     }
     if author.is_some() && spec_changed {
