@@ -65,7 +65,7 @@ fn trust_authorities(files: &[GuestFile]) -> Option<String> {
         .map(|path| shell_quote(&path.to_string_lossy()))
         .collect();
     (!authorities.is_empty())
-        .then(|| format!(r"sed --separate '$a\' {} >> {CA_BUNDLE}", authorities.join(" ")))
+        .then(|| format!(r"paste --serial --delimiters='\n' {} >> {CA_BUNDLE}", authorities.join(" ")))
 }
 
 #[cfg(test)]
