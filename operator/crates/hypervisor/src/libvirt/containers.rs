@@ -33,8 +33,6 @@ const MAX_LOOP_PATH_BYTES: usize = 63;
 const MAX_FREEZE: Duration = Duration::from_mins(1);
 /// Time limit for short commands in a machine.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long libvirt may take to notice that a machine was powered off.
-const POWER_OFF_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Freezes the root file system until the file `thaw` exists, and fails on timeout. Because the guest runs
 /// the script, the machine does not stay frozen if the operator dies.
@@ -147,36 +145,6 @@ impl Session {
         }
         stream.finish().map_err(map_error)?;
         Ok(content)
-    }
-
-    /// Kills process 1, which ends all other processes, and lets libvirt clean up.
-    ///
-    /// `destroy` alone would fail or leave processes behind: with `AppArmor`, libvirtd may only signal
-    /// unconfined processes, which the containers of pods are not. It also fails while processes are still
-    /// exiting.
-    pub(super) fn cut_power(&self, domain: &Domain) -> Result<(), HypervisorError> {
-        let deadline = Instant::now() + POWER_OFF_TIMEOUT;
-        // Fails if process 1 has already ended.
-        if let Err(error) = signal_init(domain, sys::VIR_DOMAIN_PROCESS_SIGNAL_KILL) {
-            tracing::debug!(%error, "failed to kill process 1 of the container machine");
-        }
-        loop {
-            let destroyed = domain.destroy();
-            if self.power(domain)? == PowerState::Off {
-                return Ok(());
-            }
-            if Instant::now() >= deadline {
-                return Err(destroyed.map_or_else(
-                    |error| self.map_error(&error),
-                    |()| {
-                        self.operation_failed(
-                            "libvirt still reports the machine as running after its power was cut",
-                        )
-                    },
-                ));
-            }
-            sleep(Duration::from_millis(200));
-        }
     }
 
     /// Runs a short shell script as root in the machine and waits until it ends.
@@ -424,13 +392,6 @@ impl Session {
 
 fn snapshot_name(domain: &str, found: &DomainXml) -> String {
     format!("{domain}.{}{SNAPSHOT_SUFFIX}", found.uuid)
-}
-
-/// Sends a signal to process 1 of a container, the only one that libvirt can signal.
-pub(super) fn signal_init(domain: &Domain, signal: sys::virDomainProcessSignal) -> Result<(), Error> {
-    // SAFETY: the domain's handle is valid until the call returns.
-    let result = unsafe { sys::virDomainSendProcessSignal(domain.as_ptr(), 1, signal, 0) };
-    if result < 0 { Err(Error::last_error()) } else { Ok(()) }
 }
 
 /// Reads the files in the root directory of a FAT file system.

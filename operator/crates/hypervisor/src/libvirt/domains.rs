@@ -1,6 +1,5 @@
 //! Operations on domains.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use virt::domain::{Domain, DomainState};
@@ -76,24 +75,17 @@ impl Session {
     pub(super) fn start_domain(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
         let domain =
             self.owned_domain(name, owner)?.ok_or_else(|| self.not_found(format!("domain {name}")))?;
-        let power = self.power(&domain)?;
-        if self.driver == Driver::Lxc && power == PowerState::Off {
-            self.check_container_root(name, &domain)?;
-        }
-        let create = || {
-            // libvirt can assign the same loop device to two containers that start at the same time, and one
-            // of them fails.
-            let _alone = (self.driver == Driver::Lxc)
-                .then(|| self.container_start.lock().unwrap_or_else(PoisonError::into_inner));
-            domain.create()
-        };
-        let started = match power {
+        let is_running = || Ok(self.power(&domain)? == PowerState::Running);
+        match self.power(&domain)? {
             PowerState::Running => return Ok(()),
-            PowerState::Paused => domain.resume().map(drop),
-            PowerState::Off => create(),
-            PowerState::Crashed => domain.destroy().and_then(|()| create()),
-        };
-        self.ok_if(started, || Ok(self.power(&domain)? == PowerState::Running))
+            PowerState::Paused => return self.ok_if(domain.resume().map(drop), is_running),
+            PowerState::Crashed => self.destroy_domain(name, owner)?,
+            PowerState::Off => {}
+        }
+        match self.driver {
+            Driver::Lxc => self.start_container(name, &domain),
+            Driver::Qemu | Driver::Test => self.ok_if(domain.create(), is_running),
+        }
     }
 
     pub(super) fn destroy_domain(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {

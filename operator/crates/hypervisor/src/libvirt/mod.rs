@@ -8,6 +8,7 @@
 mod blocking;
 mod connection;
 mod console;
+mod container_power;
 mod containers;
 mod copies;
 mod domains;

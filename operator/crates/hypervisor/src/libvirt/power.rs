@@ -3,7 +3,7 @@
 use virt::domain::Domain;
 use virt::sys;
 
-use super::containers::signal_init;
+use super::container_power::signal_init;
 use super::session::Session;
 use super::xml::{DomainXml, Driver, parse_domain, render_nic};
 use crate::{HypervisorError, NicSpec, Owner, PowerState};
