@@ -603,9 +603,8 @@ fn start(domain: &Observed<Option<Domain>>) -> Option<Effect> {
     let domain = domain.known()?.as_ref().filter(|domain| domain.foreign_owner.is_none())?;
     match domain.power {
         Power::Running => (!domain.connected).then_some(Effect::Connect),
-        Power::Off => Some(Effect::StartDomain),
+        Power::Off | Power::Crashed => Some(Effect::StartDomain),
         Power::Paused => Some(Effect::ResumeDomain),
-        Power::Crashed => Some(Effect::PowerOff),
     }
 }
 

@@ -38,7 +38,7 @@ pub async fn observe(
     let spec = &scope.upgrade.spec;
     let mut observed = UpgradeObservation {
         paused: scope.cluster.spec.paused,
-        cancel: cancel(scope),
+        cancel: cancel(scope, ctx),
         missing_approval: missing_approval(&scope.upgrade, &scope.cluster),
         restore_on_failure: spec.on_failure_after_commit == OnFailureAfterCommit::RestoreSnapshot
             && upgrade_state.has_single_control_plane(),
@@ -99,12 +99,18 @@ fn is_rolling_back(step: &UpgradeStep) -> bool {
     step.state == UpgradeStepState::RollingBack
 }
 
-fn cancel(scope: &UpgradeScope) -> Option<String> {
+fn cancel(scope: &UpgradeScope, ctx: &ControllerContext) -> Option<String> {
     if scope.upgrade.metadata.deletion_timestamp.is_some() {
         return Some("the ClusterUpgrade is being deleted".to_owned());
     }
     if scope.upgrade.spec.cancel {
         return Some("spec.cancel is true".to_owned());
+    }
+    // `Commit` would fail on that machine, and then it is too late to roll back.
+    if let Some(name) = scope.unplanned_control_plane(ctx) {
+        return Some(format!(
+            "control plane {name} was added after the preflight, and only a new upgrade can include it"
+        ));
     }
     // An upgrade that a user created is independent of the cluster's spec.
     let desired = Version::parse(&scope.cluster.spec.version)?;

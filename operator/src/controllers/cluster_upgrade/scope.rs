@@ -141,6 +141,18 @@ impl UpgradeScope {
         Some((machines.into_iter().map(|m| self.machine_target(m, ctx)).collect(), max_parallel))
     }
 
+    /// Returns the name of a control plane that no step upgrades. The cluster can create one between the
+    /// preflight and the moment at which the upgrade acquires its lock.
+    pub fn unplanned_control_plane(&self, ctx: &ControllerContext) -> Option<String> {
+        let is_planned = |name: &String| {
+            let mut steps = self.entry.steps.iter();
+            steps.any(|step| step.phase == UpgradePhase::ControlPlane && step.target.name == *name)
+        };
+        let mut machines = ctx.caches.machines_of_cluster(&self.cluster);
+        machines.retain(|machine| machine.metadata.deletion_timestamp.is_none());
+        control_planes(&machines).into_iter().map(ResourceExt::name_any).find(|name| !is_planned(name))
+    }
+
     /// Returns the names of the machines that are nodes. Other nodes of the cluster are not upgraded.
     pub fn joined(&self, ctx: &ControllerContext) -> Vec<String> {
         let machines = ctx.caches.machines_of_cluster(&self.cluster).into_iter();

@@ -1,5 +1,6 @@
 //! Changes of a spec during another operation.
 
+use seedbed_simulation::harness::phase;
 use seedbed_simulation::objects::{cluster_upgrade, release};
 
 use super::*;
@@ -48,6 +49,30 @@ async fn upgrade_succeeds_if_the_new_control_plane_has_its_version() {
     assert_eq!(env.condition("ClusterUpgrade", "next", "Succeeded").as_deref(), Some("True"));
     let found = env.host().machines.kubelet_versions(child_address(&env));
     assert!(found.iter().all(|(_, kubelet)| kubelet == NEXT_VERSION), "{found:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn upgrade_starts_again_if_a_control_plane_is_added_after_its_preflight() {
+    // The first ConfigMap has the allocations, and the second one is the lock of the upgrade.
+    let creations = |call: &Call| call.verb == "POST" && call.object.ends_with("/default/configmaps");
+    let interceptor = CallFaults::of(creations, |before| match before {
+        1 => CallOutcome::ExecutedLate(Duration::from_secs(10)),
+        _ => CallOutcome::Executed,
+    });
+    let env = Environment::new(Settings::new(VERSION), interceptor.clone());
+    let _operator = env.start_operator();
+    env.create(release(NEXT_VERSION)).unwrap();
+    ready_with(&env, 1).await;
+    env.patch_spec("DevCluster", "demo", &json!({"version": NEXT_VERSION})).unwrap();
+    until(&env, "the preflight has passed", async |_| interceptor.count() == 2).await;
+    env.patch_spec("DevCluster", "demo", &json!({"controlPlane": {"replicas": 3}})).unwrap();
+    let first = format!("demo-{NEXT_VERSION}");
+    until(&env, "cancelled", async |env| phase(env, &first) == "Cancelled").await;
+    until(&env, "upgraded", async |env| {
+        let found = env.host().machines.kubelet_versions(child_address(env));
+        found.len() == 4 && found.iter().all(|(_, kubelet)| kubelet == NEXT_VERSION)
+    })
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -472,9 +472,11 @@ fn control_plane_stays_while_etcd_needs_it_or_does_not_respond() {
         let observed = MachineDeletion { etcd, ..deleted_machine() };
         let Decision::Wait(wait) = decide_deletion(&observed) else { panic!("does not wait") };
         assert_eq!(wait.reason, Reason::EtcdUnavailable);
-        // After a power cut, etcd waits for this machine.
-        let off = MachineDeletion { domain: Observed::Known(Some(domain(Power::Off))), ..observed.clone() };
-        assert_eq!(decide_deletion(&off), Decision::Run(Effect::StartDomain));
+        // After a power cut or a crash, etcd waits for this machine.
+        for power in [Power::Off, Power::Crashed] {
+            let down = MachineDeletion { domain: Observed::Known(Some(domain(power))), ..observed.clone() };
+            assert_eq!(decide_deletion(&down), Decision::Run(Effect::StartDomain));
+        }
         let observed = MachineDeletion { cluster_deleting: true, ..observed };
         assert_eq!(decide_deletion(&observed), Decision::Run(Effect::RemoveFinalizer));
     }
