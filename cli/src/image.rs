@@ -3,7 +3,6 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::Command,
 };
 
 use seedbed_seed::{Instance, Outcome, ProgressReporter as _};
@@ -29,13 +28,7 @@ struct SavedImage(PathBuf);
 
 impl SavedImage {
     fn new(image: &str) -> Result<Self, Error> {
-        let Some(tool) = TOOLS.into_iter().find(|tool| has_image(tool, image)) else {
-            return Err(Error::Unexpected {
-                what: image.to_owned(),
-                found: "neither a file nor an image".to_owned(),
-                expected: format!("an archive, or the name of an image that {} has", TOOLS.join(" or ")),
-            });
-        };
+        let tool = find_tool(image)?;
         let saved = Self(std::env::temp_dir().join(format!("seedbed-image-{}.tar", std::process::id())));
         let mut command = as_invoking_user(tool);
         command.arg("save").arg("--output").arg(&saved.0).arg(image);
@@ -54,7 +47,19 @@ impl Drop for SavedImage {
     }
 }
 
-fn has_image(tool: &str, image: &str) -> bool {
-    let mut command: Command = as_invoking_user(tool);
-    command.args(["image", "inspect", image]).output().is_ok_and(|output| output.status.success())
+/// Returns the program that has the image. The error contains the answer of each, which may be a missing permission.
+fn find_tool(image: &str) -> Result<&'static str, Error> {
+    let mut answers = Vec::new();
+    for tool in TOOLS {
+        match as_invoking_user(tool).args(["image", "inspect", image]).output() {
+            Ok(output) if output.status.success() => return Ok(tool),
+            Ok(output) => answers.push(format!("{tool}: {}", String::from_utf8_lossy(&output.stderr).trim())),
+            Err(error) => answers.push(format!("{tool}: {error}")),
+        }
+    }
+    Err(Error::Unexpected {
+        what: image.to_owned(),
+        found: format!("neither a file nor an image ({})", answers.join("; ")),
+        expected: format!("an archive, or the name of an image that {} has", TOOLS.join(" or ")),
+    })
 }

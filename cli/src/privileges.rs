@@ -5,6 +5,7 @@
 
 use std::{
     env,
+    ffi::OsString,
     os::unix::process::CommandExt,
     process::{Command, Stdio},
 };
@@ -17,9 +18,13 @@ use crate::error::Error;
 /// user's home directory.
 const USER_PATH_VARIABLE: &str = "SEEDBED_USER_PATH";
 /// Environment variables that sudo passes on.
-const PRESERVED_VARIABLES: [&str; 28] = [
+const PRESERVED_VARIABLES: [&str; 35] = [
     "CARGO_HOME",
     "CARGO_TARGET_DIR",
+    "CONTAINER_HOST",
+    "DOCKER_CONFIG",
+    "DOCKER_CONTEXT",
+    "DOCKER_HOST",
     "GOCACHE",
     "GOFLAGS",
     "GOMODCACHE",
@@ -41,7 +46,10 @@ const PRESERVED_VARIABLES: [&str; 28] = [
     "SEEDBED_RELEASES",
     "SEEDBED_STARTED",
     "SEEDBED_STATE",
+    "SHELL",
+    "SSL_CERT_FILE",
     "XDG_CACHE_HOME",
+    "XDG_RUNTIME_DIR",
     "http_proxy",
     "https_proxy",
     "no_proxy",
@@ -67,16 +75,25 @@ pub(crate) fn become_root() -> Result<(), Error> {
     Err(failed(command.exec()))
 }
 
+/// Returns the `PATH` of the user who started this program.
+pub(crate) fn user_path() -> OsString {
+    env::var_os(USER_PATH_VARIABLE).or_else(|| env::var_os("PATH")).unwrap_or_default()
+}
+
 /// Returns a command that runs as the user who started this program.
 pub(crate) fn as_invoking_user(program: &str) -> Command {
-    let mut command = Command::new(program);
-    let id = |name| env::var(name).ok().and_then(|text| text.parse::<u32>().ok());
     // Without the variable, the user ran sudo, and expects that everything runs as root.
-    if let (Some(path), Some(user), Some(group)) =
-        (env::var_os(USER_PATH_VARIABLE), id("SUDO_UID"), id("SUDO_GID"))
-    {
-        command.env("PATH", path).uid(user).gid(group);
-    }
+    let mut command = match (env::var_os(USER_PATH_VARIABLE), env::var("SUDO_UID"), env::var("SUDO_GID")) {
+        (Some(path), Ok(user), Ok(group)) => {
+            // `CommandExt::uid` would drop the user's other groups, such as `docker`.
+            let mut command = Command::new("/usr/bin/setpriv");
+            command
+                .args(["--reuid", &user, "--regid", &group, "--init-groups", "--", program])
+                .env("PATH", path);
+            command
+        }
+        _ => Command::new(program),
+    };
     command.stdin(Stdio::null());
     command
 }

@@ -12,7 +12,7 @@ use seedbed_seed::{
     kubeconfig::{self, ContextSelection},
 };
 
-use crate::{console::Console, error::Error};
+use crate::{console::Console, error::Error, privileges::user_path};
 
 /// Opens the user's shell.
 pub(crate) fn shell(instance: &Instance, console: &mut Console) -> Result<ExitCode, Error> {
@@ -64,7 +64,7 @@ fn prepare(instance: &Instance, program: &str) -> Result<Command, Error> {
 fn search_path(instance: &Instance) -> OsString {
     let mut path = instance.bin_dir().into_os_string();
     path.push(":");
-    path.push(env::var_os("PATH").unwrap_or_default());
+    path.push(user_path());
     path.push(":/usr/sbin:/sbin");
     path
 }

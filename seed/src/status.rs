@@ -41,6 +41,7 @@ impl Instance {
         let no_proxy = settings.no_proxy();
         vec![
             // The commands run as root and must not create files in the user's home directory.
+            ("HELM_CACHE_HOME", self.path("helm-cache").into()),
             ("KUBECACHEDIR", self.path("kubectl-cache").into()),
             ("KUBECONFIG", self.internal_kubeconfig().into()),
             ("LIBVIRT_DEFAULT_URI", settings.libvirt_uri().into()),
