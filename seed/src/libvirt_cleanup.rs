@@ -1,19 +1,31 @@
 //! Removes an instance's resources from the machine's own libvirt, and nothing else.
 //!
 //! A domain belongs to the instance if its metadata names an owner, and it has a disk in the instance's
-//! storage pool. A network belongs to it if it has such metadata and an address in the instance's range.
+//! storage pool. A network belongs to it if its metadata names the instance's seed cluster.
 
 use crate::{
     error::Result,
+    files,
     instance::{Instance, Settings},
+    kubectl::Kubectl,
     libvirt::{pool_dir, virsh, virsh_list},
     machines::MachineType,
-    slots::second_octet,
 };
 
 /// The XML namespace of the metadata with the owner. The operator removes this metadata from retained machines,
 /// which may keep some of another namespace.
 const OWNER: &str = "https://seedbed.dev/libvirt/v1";
+
+/// The file with the UID by which the operator names its seed cluster in metadata. `down` needs it when the seed no longer runs.
+const SEED_UID_FILE: &str = "seed-uid.json";
+
+/// Stores the UID of the running seed cluster, which is that of its namespace `kube-system`.
+pub(crate) fn record_seed_uid(instance: &Instance, kubectl: &Kubectl) -> Result<()> {
+    // A new API server creates the namespace shortly after it becomes ready.
+    let arguments = ["wait", "--for=create", "namespace/kube-system", "-o", "jsonpath={.metadata.uid}"];
+    let uid = kubectl.run("read the seed's UID", &arguments)?;
+    files::write_json(&instance.path(SEED_UID_FILE), &uid.trim()).map(drop)
+}
 
 /// The domains with a disk in the instance's storage pool.
 pub(crate) struct PoolDomains {
@@ -81,10 +93,11 @@ pub(crate) fn remove(instance: &Instance, settings: &Settings) -> Result<Vec<Str
         run("remove a domain of this instance", &[&["undefine", &domain][..], flags].concat())?;
         removed.push(format!("domain {domain}"));
     }
+    let seed_uid: Option<String> = files::read_json(&instance.path(SEED_UID_FILE))?;
     let active = list("list the active networks", &["net-list", "--name"])?;
     for network in list("list the networks", &["net-list", "--all", "--name"])? {
         let xml = run("read a network", &["net-dumpxml", &network])?;
-        if !is_owned_network(&xml, second_octet(settings.slot)) {
+        if !seed_uid.as_ref().is_some_and(|uid| is_of_seed(&xml, uid)) {
             continue;
         }
         if active.contains(&network) {
@@ -132,8 +145,10 @@ fn uses_pool(xml: &str, pool: &str, pool_dir: &str) -> bool {
     xml.contains(&format!(" pool='{pool}'")) || xml.contains(&format!("'{pool_dir}/"))
 }
 
-fn is_owned_network(xml: &str, second_octet: u8) -> bool {
-    has_owner(xml) && xml.contains(&format!("<ip address='10.{second_octet}."))
+/// Returns true if the metadata names this seed cluster. libvirt writes attributes of metadata in double quotes. The address
+/// proves nothing, because a cluster of any seed can choose it.
+fn is_of_seed(xml: &str, seed_uid: &str) -> bool {
+    has_owner(xml) && xml.contains(&format!(" seed-uid=\"{seed_uid}\""))
 }
 
 #[cfg(test)]
@@ -158,9 +173,12 @@ mod tests {
     }
 
     #[test]
-    fn network_of_instance_has_owner_and_address_in_its_range() {
-        assert!(is_owned_network(&format!("{METADATA}<ip address='10.64.1.1' netmask='x'>"), 64));
-        assert!(!is_owned_network(&format!("{METADATA}<ip address='10.65.1.1' netmask='x'>"), 64));
-        assert!(!is_owned_network("<ip address='10.64.1.1'>", 64));
+    fn network_of_another_seed_is_left_alone() {
+        let metadata =
+            format!(r#"<metadata><seedbed:owner xmlns:seedbed="{OWNER}" seed-uid="a"/></metadata>"#);
+        let network = format!("{metadata}<ip address='10.64.20.1' netmask='255.255.255.0'>");
+        assert!(is_of_seed(&network, "a"));
+        assert!(!is_of_seed(&network, "b"));
+        assert!(!is_of_seed("<ip address='10.64.1.1'>", "a"));
     }
 }

@@ -15,7 +15,7 @@ use crate::{
     instance::{Instance, LibvirtMode, Settings},
     kubeconfig::{self, ContextSelection},
     kubectl::{Kubectl, Manifest},
-    libvirt,
+    libvirt, libvirt_cleanup,
     machines::{self, MachineType},
     manifests,
     namespace::Namespaces,
@@ -246,6 +246,9 @@ impl UpRun<'_> {
     fn api_server(&mut self) -> Result<Outcome> {
         let changed = self.started_units.iter().any(|unit| unit != libvirt::UNIT && unit != SIMULATOR_UNIT);
         control_plane::wait_until_ready(self.instance, &self.kubectl)?;
+        if self.settings.mode == LibvirtMode::System {
+            libvirt_cleanup::record_seed_uid(self.instance, &self.kubectl)?;
+        }
         kubeconfig::refresh(self.instance, self.settings, ContextSelection::Keep)?;
         let version = self.kubectl.json("read the seed's version", &["version"])?;
         let version = version["serverVersion"]["gitVersion"].as_str().unwrap_or("unknown").to_owned();
