@@ -75,6 +75,8 @@ fn main() -> ExitCode {
             .only_if(short || long),
         Case::new("creation: nodes are Ready and DNS is available", creation::nodes_and_dns_are_ready)
             .only_if(short || long),
+        Case::new("creation: guests accept the settings of users", creation::guests_accept_settings)
+            .only_if(short || long),
         Case::new("secrets: are in no volume, domain definition or log", secrets::are_not_exposed)
             .only_if(short || long),
         Case::new("workloads: a Service is reachable from all nodes", workloads::service_is_reachable)

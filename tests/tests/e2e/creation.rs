@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::environment::{
     CLUSTER, CONTROL_PLANE, CREATION_TIMEOUT, POOL, WORKER, assert_one_job_per_attempt, child_cluster,
-    print_progress, sample_manifest, seed_objects, wait_for, wait_until_ready,
+    print_progress, run_in_guest, sample_manifest, seed_objects, wait_for, wait_until_ready,
 };
 
 /// Values of a machine that never change.
@@ -124,4 +124,28 @@ pub async fn nodes_and_dns_are_ready(ctx: TestContext) {
     let tokens: Vec<String> =
         secrets.iter().map(super::environment::name).filter(|n| n.starts_with("bootstrap-token-")).collect();
     assert!(tokens.is_empty(), "join tokens are not deleted: {tokens:?}");
+}
+
+/// Checks what the guest image has to provide, so that the user's files and names have an effect, and the clock stays correct.
+pub async fn guests_accept_settings(ctx: TestContext) {
+    let with_file = |path: &str, content: &str, command: &str| {
+        format!("install -D /dev/null {path} && echo '{content}' > {path} && {command}; rm {path}")
+    };
+    let containerd = with_file(
+        "/etc/containerd/conf.d/own.toml",
+        "version = 3\noom_score = -123",
+        "containerd config dump",
+    );
+    // The last value wins.
+    let last_value = "/usr/lib/systemd/systemd-sysctl --cat-config | grep max_user_watches | tail -n 1";
+    let sysctl = with_file("/etc/sysctl.d/90-example.conf", "fs.inotify.max_user_watches = 123", last_value);
+    for (script, expected) in [
+        (containerd.as_str(), "oom_score = -123"),
+        (sysctl.as_str(), "= 123"),
+        ("resolvectl domain eth0", "~local"),
+        ("systemctl is-enabled host-clock.service", "enabled"),
+    ] {
+        let output = run_in_guest(&ctx, WORKER, "/bin/sh", &["-c", script]).await.unwrap();
+        assert!(output.contains(expected), "{script}: {output}");
+    }
 }
