@@ -3,7 +3,8 @@
 --   Healthy      the condition Ready (of a ClusterUpgrade: Succeeded) is True, or the ClusterUpgrade was cancelled
 --   Suspended    a user chose this state, and only a user ends it: the cluster is paused, a machine is halted, suspended or isolated, the
 --                upgrade waits for its approval, or the upgrade of the cluster was cancelled
---   Degraded     the condition Stalled is True (as in kstatus), or the object is no longer Ready, or its state is unknown
+--   Degraded     the condition Stalled is True (as in kstatus), or the object is no longer Ready, or its state is unknown, or an add-on
+--                has failed
 -- health_test.lua tests each state.
 local hs = {status = "Progressing", message = "the operator has not reconciled this object yet"}
 if obj.status == nil or obj.status.conditions == nil then
@@ -29,6 +30,11 @@ if is_true(ready) and is_true(found.VersionDrift) then
   -- A healthy cluster that does not run spec.version.
   cause = found.VersionDrift
 end
+-- Ready does not wait for add-ons, but they are part of the spec.
+local addon_health = {AddonFailed = "Degraded", AddonNotReady = "Degraded", InstallingAddons = "Progressing"}
+if is_true(ready) and cause == ready and found.AddonsReady ~= nil and addon_health[found.AddonsReady.reason] ~= nil then
+  cause = found.AddonsReady
+end
 if cause.message ~= nil and cause.message ~= "" then
   hs.message = cause.reason .. ": " .. cause.message
 else
@@ -47,6 +53,8 @@ if cause.reason == "PreflightFailed" then
 end
 if suspended then
   hs.status = "Suspended"
+elseif addon_health[cause.reason] ~= nil then
+  hs.status = addon_health[cause.reason]
 elseif is_true(found.Stalled) then
   hs.status = "Degraded"
 elseif ready.status == "Unknown" and ready.reason ~= "NotObserved" then

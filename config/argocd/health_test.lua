@@ -32,6 +32,14 @@ local function drifting(type, reason)
   return cluster
 end
 
+-- Returns a cluster that is Ready, and whose condition AddonsReady has this reason.
+local function with_addons(reason)
+  local cluster = object("DevCluster", "Ready", "AsExpected")
+  local status = reason == "AddonsInstalled" and "True" or "False"
+  table.insert(cluster.status.conditions, {type = "AddonsReady", status = status, reason = reason, message = ""})
+  return cluster
+end
+
 -- Returns an upgrade whose preflight checks found these errors.
 local function with_errors(...)
   local upgrade = object("ClusterUpgrade", "Stalled", "PreflightFailed")
@@ -56,6 +64,10 @@ local cases = {
   {"invalid cluster", object("DevCluster", "Stalled", "InvalidPatch"), "Degraded"},
   {"paused cluster", object("DevCluster", "Degraded", "Paused"), "Suspended"},
   {"cluster with a halted machine", object("DevCluster", "Degraded", "Halted"), "Suspended"},
+  {"cluster that installs add-ons", with_addons("InstallingAddons"), "Progressing"},
+  {"cluster with add-ons", with_addons("AddonsInstalled"), "Healthy"},
+  {"cluster with a failed add-on", with_addons("AddonFailed"), "Degraded"},
+  {"cluster with an add-on that is no longer Ready", with_addons("AddonNotReady"), "Degraded"},
   {"cluster during its upgrade", drifting("Reconciling", "UpgradeInProgress"), "Progressing"},
   {"cluster after a failed upgrade", drifting("Stalled", "UpgradeFailed"), "Degraded"},
   {"cluster without an upgrade path", drifting("Stalled", "NoUpgradePath"), "Degraded"},

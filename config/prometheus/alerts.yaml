@@ -1,5 +1,6 @@
 # docs/troubleshooting.md describes how to fix the cause of each alert. What a user wanted causes no alert: paused clusters, halted,
-# suspended or isolated machines, and cancelled upgrades. alerts_test.yaml tests the rules.
+# suspended or isolated machines, and cancelled upgrades. Only if etcd loses its quorum does an outage count, whoever caused it.
+# alerts_test.yaml tests the rules.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -37,6 +38,15 @@ spec:
           annotations:
             summary: The API server of DevCluster {{ $labels.namespace }}/{{ $labels.name }} is unreachable
             description: The state of its nodes is unknown. The operator changes nothing until the API server answers.
+        - alert: SeedbedAddonsNotReady
+          expr: |
+            max by (namespace, name) (seedbed_devcluster_status_condition{type="AddonsReady", status="False", reason=~"AddonFailed|AddonNotReady"}) == 1
+            and max by (namespace, name) (seedbed_devcluster_status_condition{type="Ready", status="True"}) == 1
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: An add-on of DevCluster {{ $labels.namespace }}/{{ $labels.name }} does not work
+            description: Helm has failed, or pods of the add-on are not Ready. The message of the condition AddonsReady names the cause.
         - alert: SeedbedPoolShort
           expr: |
             max by (namespace, name, cluster) (seedbed_nodepool_status_replicas_ready < seedbed_nodepool_spec_replicas)

@@ -33,6 +33,11 @@ tests:
       - {series: 'seedbed_devcluster_status_condition{namespace="a", name="rehearsal", type="Ready", status="True", reason="Halted"}', values: 0x60}
       - {series: 'seedbed_nodepool_spec_replicas{namespace="a", name="rehearsal-workers", cluster="rehearsal"}', values: 3x60}
       - {series: 'seedbed_nodepool_status_replicas_ready{namespace="a", name="rehearsal-workers", cluster="rehearsal"}', values: 2x60}
+      - {series: 'seedbed_devcluster_status_condition{namespace="a", name="rehearsal", type="AddonsReady", status="False", reason="AddonNotReady"}', values: 1x60}
+
+      # The cluster works, but a chart does not.
+      - {series: 'seedbed_devcluster_status_condition{namespace="a", name="chart", type="Ready", status="True", reason="AsExpected"}', values: 1x60}
+      - {series: 'seedbed_devcluster_status_condition{namespace="a", name="chart", type="AddonsReady", status="False", reason="AddonFailed"}', values: 1x60}
 
       # The upgrade failed. Another namespace has a paused cluster with the same name.
       - {series: 'seedbed_devcluster_status_condition{namespace="a", name="failed", type="Stalled", status="True", reason="UpgradeFailed"}', values: 1x60}
@@ -55,6 +60,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="SeedbedClusterNotReady", namespace="a", name="broken"}', value: 1}
           - {labels: '{alertname="SeedbedControlPlaneUnknown", namespace="a", name="broken"}', value: 1}
+          - {labels: '{alertname="SeedbedAddonsNotReady", namespace="a", name="chart"}', value: 1}
           - {labels: '{alertname="SeedbedPoolShort", namespace="a", name="broken-workers"}', value: 1}
           - {labels: '{alertname="SeedbedUpgradeStalled", namespace="a", name="broken-next"}', value: 1}
           - {labels: '{alertname="SeedbedClusterStalled", namespace="a", name="failed"}', value: 1}
