@@ -1,9 +1,28 @@
-//! Checks the commands in the documentation.
+//! Checks the commands in the documentation and in messages.
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+/// Files and folders with text that users read.
+const TEXTS: [&str; 11] = [
+    "README.md",
+    "charts",
+    "cli/src",
+    "config/prometheus",
+    "config/samples",
+    "crds/src",
+    "docs",
+    "operator/crates/planner/src",
+    "operator/crates/workloads/src",
+    "operator/src",
+    "seed/src",
+];
 
 /// Parts of commands that read or change objects of the seed cluster.
-const SEEDBED_OBJECTS: [&str; 9] = [
+const SEEDBED_OBJECTS: [&str; 14] = [
     "devcluster",
     "nodepool",
     "devmachine",
@@ -12,28 +31,54 @@ const SEEDBED_OBJECTS: [&str; 9] = [
     "kubernetesrelease",
     "get cu",
     "get seedbed",
+    "secret ",
+    "config/rbac",
     "config/samples",
+    "crds/generated",
+    "install seedbed",
+    "upgrade seedbed",
 ];
+
+/// Returns the file, or all files below the folder, with their contents.
+fn read(path: PathBuf) -> Vec<(PathBuf, String)> {
+    if path.is_dir() {
+        return fs::read_dir(path).unwrap().flat_map(|entry| read(entry.unwrap().path())).collect();
+    }
+    let text = fs::read_to_string(&path).unwrap();
+    vec![(path, text)]
+}
+
+fn texts() -> impl Iterator<Item = (PathBuf, String)> {
+    TEXTS.iter().flat_map(|path| read(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)))
+}
 
 /// After `make up`, the current context is a child cluster, which has none of these objects.
 #[test]
 fn commands_for_seedbed_objects_select_the_seed() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let mut files = vec![root.join("README.md"), root.join("charts/seedbed-operator/templates/NOTES.txt")];
-    for folder in ["docs", "docs/reference", "config/prometheus", "config/samples"] {
-        let entries = fs::read_dir(root.join(folder)).unwrap();
-        files.extend(entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_file()));
-    }
     let mut wrong = Vec::new();
-    for file in files {
-        let text = fs::read_to_string(&file).unwrap();
-        for command in text.lines().flat_map(|line| line.split("kubectl ").skip(1)) {
-            let command = command.split('`').next().unwrap_or_default();
-            let is_for_seed = SEEDBED_OBJECTS.iter().any(|part| command.contains(part));
-            if is_for_seed && !command.starts_with("--context seed ") {
-                wrong.push(format!("{}: kubectl {command}", file.display()));
+    for (file, text) in texts() {
+        for (program, context) in [("kubectl ", "--context seed "), ("helm ", "--kube-context seed ")] {
+            for command in text.lines().flat_map(|line| line.split(program).skip(1)) {
+                let command = command.split('`').next().unwrap_or_default();
+                let is_for_seed = SEEDBED_OBJECTS.iter().any(|part| command.contains(part));
+                if is_for_seed && !command.starts_with(context) {
+                    wrong.push(format!("{}: {program}{command}", file.display()));
+                }
             }
         }
     }
-    assert!(wrong.is_empty(), "these commands lack `--context seed`:\n{}", wrong.join("\n"));
+    assert!(wrong.is_empty(), "these commands do not select the context `seed`:\n{}", wrong.join("\n"));
+}
+
+/// Commands run once, so what `sysctl` and `modprobe` change is gone after a restart of the machine.
+#[test]
+fn examples_configure_the_kernel_with_files() {
+    for (file, text) in texts() {
+        for rest in text.split("KubeadmCommands:").skip(1) {
+            let is_entry = |line: &&str| line.trim_start().starts_with("- ");
+            let mut commands = rest.lines().take(1).chain(rest.lines().skip(1).take_while(is_entry));
+            let found = commands.find(|line| line.contains("sysctl ") || line.contains("modprobe "));
+            assert_eq!(found, None, "{}", file.display());
+        }
+    }
 }

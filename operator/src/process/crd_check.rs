@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::kube_ext::response::{api_message, status_code};
 
-const REMEDY: &str = "install the CRDs of this release of the operator with `kubectl apply --server-side -f crds/generated` or `helm upgrade --install seedbed-crds charts/seedbed-crds`";
+const REMEDY: &str = "install the CRDs of this release of the operator with `kubectl --context seed apply --server-side -f crds/generated` or `helm --kube-context seed upgrade --install seedbed-crds charts/seedbed-crds`";
 
 /// Why the operator cannot use the installed CRDs.
 #[derive(Debug, thiserror::Error)]
@@ -165,7 +165,10 @@ mod tests {
         let message = compare(&installed, &compiled).unwrap_err().to_string();
         assert!(message.starts_with("CRD devclusters.seedbed.dev is older than this operator"), "{message}");
         assert!(message.contains("lacks spec.paused, status.network.dnsDomain;"), "{message}");
-        assert!(message.contains("kubectl apply --server-side -f crds/generated"), "{message}");
+        assert!(
+            message.contains("kubectl --context seed apply --server-side -f crds/generated"),
+            "{message}"
+        );
     }
 
     #[test]

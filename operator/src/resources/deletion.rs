@@ -18,8 +18,10 @@ pub fn blocked_by_finalizers(kind: &str, metadata: &ObjectMeta) -> Option<String
     }
     let name = metadata.name.as_deref().unwrap_or_default();
     let namespace = metadata.namespace.as_ref().map(|of| format!(" --namespace {of}")).unwrap_or_default();
+    // Nodes are the only objects of a child cluster whose deletion the operator waits for.
+    let context = if kind == "Node" { "" } else { " --context seed" };
     Some(format!(
-        "{kind} {name} waits since {} for the controllers of its finalizers {}; if they no longer run, remove the finalizers: kubectl patch {} {name}{namespace} --type merge --patch '{{\"metadata\":{{\"finalizers\":null}}}}'",
+        "{kind} {name} waits since {} for the controllers of its finalizers {}; if they no longer run, remove the finalizers: kubectl{context} patch {} {name}{namespace} --type merge --patch '{{\"metadata\":{{\"finalizers\":null}}}}'",
         since.0,
         finalizers.join(", "),
         kind.to_lowercase()
@@ -53,7 +55,7 @@ mod tests {
         for part in [
             "DevMachine demo waits since 1970-01-01T00:00:00Z",
             "example.com/backup",
-            "kubectl patch devmachine demo --namespace default",
+            "kubectl --context seed patch devmachine demo --namespace default",
         ] {
             assert!(message.contains(part), "{message}");
         }

@@ -67,11 +67,11 @@ async fn finalizer_that_blocks_a_deletion_is_named() {
     patch(&env, "DevMachine", machine, &finalizers(&["seedbed.dev/cleanup", "example.com/hold"]));
     patch(&env, "Secret", "demo-ca", &finalizers(&["example.com/hold"]));
     env.delete("NodePool", "demo-workers").unwrap();
-    until_explained(&env, "NodePool", "demo-workers", "kubectl patch devmachine demo-workers-0").await;
+    until_explained(&env, "NodePool", "demo-workers", "--context seed patch devmachine demo-workers-0").await;
     env.delete("DevCluster", "demo").unwrap();
-    until_explained(&env, "DevCluster", "demo", "kubectl patch devmachine demo-workers-0").await;
+    until_explained(&env, "DevCluster", "demo", "--context seed patch devmachine demo-workers-0").await;
     patch(&env, "DevMachine", machine, &finalizers(&[]));
-    until_explained(&env, "DevCluster", "demo", "kubectl patch secret demo-ca").await;
+    until_explained(&env, "DevCluster", "demo", "--context seed patch secret demo-ca").await;
     patch(&env, "Secret", "demo-ca", &finalizers(&[]));
     until(&env, "deleted", async |env| env.list("DevCluster").is_empty()).await;
 }

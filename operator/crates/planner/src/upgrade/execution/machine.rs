@@ -212,7 +212,7 @@ impl Machine {
     }
 
     fn wait_for_host(&self, why: &str) -> MachineAction {
-        let message = format!("{}: {why}; see `kubectl describe hypervisorhosts`", self.name);
+        let message = format!("{}: {why}; see `kubectl --context seed describe hypervisorhosts`", self.name);
         wait(Reason::HostUnreachable, message)
     }
 
