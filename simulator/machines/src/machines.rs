@@ -42,6 +42,8 @@ pub(crate) struct State {
     /// Number of API server processes that were started.
     pub(crate) api_server_processes: u64,
     started_jobs: Vec<(String, String)>,
+    /// Domains whose kubelet settings the next version rejects.
+    pub(crate) obsolete_settings: BTreeSet<String>,
     /// How many of the next jobs of a machine fail, and how, by domain name.
     failures: BTreeMap<String, (u32, Failure)>,
     pub(crate) restores: Vec<Restored>,
@@ -218,6 +220,11 @@ impl SimulatedMachines {
     /// Returns how often machines were started.
     pub fn boot_count(&self) -> u64 {
         self.lock().boot_count
+    }
+
+    /// Gives a machine kubelet settings that the next version rejects.
+    pub fn add_obsolete_setting(&self, domain: &str) {
+        self.lock().obsolete_settings.insert(domain.to_owned());
     }
 
     /// Returns domain and token of each job that was started.

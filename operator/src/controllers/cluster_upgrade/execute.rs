@@ -44,7 +44,7 @@ pub async fn execute(
             host.revert_to_snapshot(domain, owner).await?;
             host.start_domain(domain, owner).await?;
         }
-        Effect::StartJob => start_job(scope, upgrade_state, step, target).await?,
+        Effect::StartJob => start_job(scope, upgrade_state, step, target, ctx).await?,
         Effect::Cordon => _ = child.cordon_for_upgrade(&node, &upgrade).await?,
         Effect::Evict => return Ok(drain::evict_pods(child.as_ref(), &node, ctx.clock.now()).await?),
         Effect::Uncordon => _ = child.uncordon_for_upgrade(&node, &upgrade).await?,
@@ -79,6 +79,7 @@ async fn start_job(
     upgrade_state: &UpgradeState,
     step: &UpgradeStep,
     target: &MachineTarget,
+    ctx: &ControllerContext,
 ) -> Result<(), ReconcileError> {
     let is_rollback = step.state == UpgradeStepState::RollingBack;
     let Some(job) = job(step.phase, is_rollback) else {
@@ -102,7 +103,7 @@ async fn start_job(
         from: scope.from.to_string(),
         to: scope.to.to_string(),
         emulated: scope.emulated(),
-        replaces_kubelet: scope.replaces_kubelet(&step.target),
+        replaces_kubelet: scope.replaces_kubelet(&step.target, ctx),
         stop: upgrade_state.earlier_tokens(step),
         configuration,
     })

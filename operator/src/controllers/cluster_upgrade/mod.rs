@@ -7,6 +7,7 @@ mod execution;
 mod execution_status;
 mod guest_info;
 mod guest_info_parser;
+mod interruptions;
 mod observe_step;
 mod preflight;
 mod preflight_status;
@@ -40,6 +41,7 @@ use crate::resources::upgrade::JournalEntry;
 use crate::runtime::ttl_cache::TtlCache;
 use crate::runtime::{effect, jitter};
 use execution::CleanupState;
+use interruptions::Interruptions;
 use preflight::{PreflightOutcome, PreflightReport};
 use record::UpgradeRecord;
 use recovery::RecoveredState;
@@ -77,6 +79,7 @@ pub async fn run(
         ctx: ctx.clone(),
         completed_jobs: TtlCache::with_ttl(COMPLETED_JOB_TTL),
         machine_states: TtlCache::with_ttl(MACHINE_STATE_TTL),
+        interruptions: Interruptions::new(),
         cleanups: TtlCache::with_ttl(CLEANUP_TTL),
         guest_info: TtlCache::with_ttl(guest_info::TTL),
         request_counts: TtlCache::with_ttl(REQUEST_COUNT_TTL),
@@ -97,6 +100,8 @@ struct Reconciler {
     /// States of machines in the current step and since when they are in them, by the machine's UID and the
     /// step's token.
     machine_states: TtlCache<(&'static str, Timestamp)>,
+    /// Since when upgrades have run without an interruption.
+    interruptions: Interruptions,
     /// Clean-ups of completed upgrades, by the upgrade's UID.
     cleanups: TtlCache<CleanupState>,
     /// Resources of guests, by the machine's UID.

@@ -10,7 +10,7 @@ use seedbed_crds::conditions::condition;
 use seedbed_crds::{OnFailureAfterCommit, RequestCounts, UpgradePhase, UpgradeStep, UpgradeStepState};
 use seedbed_planner::Observed;
 use seedbed_planner::addons::pending_update;
-use seedbed_planner::machine::Drain;
+use seedbed_planner::machine::{Drain, Outage};
 use seedbed_planner::upgrade::Version;
 use seedbed_planner::upgrade::execution::{
     Health, Job, Machine, Node as NodeView, SoakObservation, UpgradeObservation, UpgradeState,
@@ -36,8 +36,10 @@ pub async fn observe(
 ) -> (UpgradeObservation, Vec<MachineTarget>) {
     let ctx = &*reconciler.ctx;
     let spec = &scope.upgrade.spec;
+    let paused = scope.cluster.spec.paused;
     let mut observed = UpgradeObservation {
-        paused: scope.cluster.spec.paused,
+        paused,
+        uninterrupted_since: reconciler.interruptions.observe(&scope.entry.uid, paused, &*ctx.clock),
         cancel: cancel(scope, ctx),
         missing_approval: missing_approval(&scope.upgrade, &scope.cluster),
         restore_on_failure: spec.on_failure_after_commit == OnFailureAfterCommit::RestoreSnapshot
@@ -243,10 +245,13 @@ async fn job_state(target: &MachineTarget, token: &str) -> Observed<Job> {
         Ok(JobProgress::Succeeded) => Observed::Known(Job::Succeeded),
         Ok(JobProgress::Failed(log)) => Observed::Known(Job::Failed(log)),
         Ok(JobProgress::Interrupted(_)) => Observed::Known(Job::Interrupted),
-        Err(error) => Observed::Unknown(format!(
-            "cannot read the status of the job: {error}; if the guest hangs, run `virsh reset {}`",
-            target.domain
-        )),
+        Err(error) => Observed::Unknown(match Outage::of(&target.machine.spec) {
+            Some(outage) => format!("{}. {}", outage.message, outage.reason.remedy()),
+            None => format!(
+                "cannot read the status of the job: {error}; if the guest hangs, run `virsh reset {}`",
+                target.domain
+            ),
+        }),
     }
 }
 

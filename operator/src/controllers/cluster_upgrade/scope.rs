@@ -144,10 +144,7 @@ impl UpgradeScope {
     /// Returns the name of a control plane that no step upgrades. The cluster can create one between the
     /// preflight and the moment at which the upgrade acquires its lock.
     pub fn unplanned_control_plane(&self, ctx: &ControllerContext) -> Option<String> {
-        let is_planned = |name: &String| {
-            let mut steps = self.entry.steps.iter();
-            steps.any(|step| step.phase == UpgradePhase::ControlPlane && step.target.name == *name)
-        };
+        let is_planned = |name: &String| self.has_step(UpgradePhase::ControlPlane, name);
         let mut machines = ctx.caches.machines_of_cluster(&self.cluster);
         machines.retain(|machine| machine.metadata.deletion_timestamp.is_none());
         control_planes(&machines).into_iter().map(ResourceExt::name_any).find(|name| !is_planned(name))
@@ -162,16 +159,18 @@ impl UpgradeScope {
     /// Returns the names of machines that keep their kubelet version: their pools held it when the upgrade
     /// was planned, or are replaced afterwards.
     pub fn machines_allowed_to_lag(&self, ctx: &ControllerContext) -> BTreeSet<String> {
-        let keeps_version = |pool: &NodePool| {
-            let mut steps = self.entry.steps.iter();
-            !steps.any(|step| step.phase == UpgradePhase::Nodes && step.target.name == pool.name_any())
-        };
+        let keeps_version = |pool: &NodePool| !self.has_step(UpgradePhase::Nodes, &pool.name_any());
         ctx.caches.machines_by_pool(&self.cluster, keeps_version).into_keys().collect()
     }
 
-    /// Returns true if the upgrade replaces the kubelets of this machine or pool.
-    pub fn replaces_kubelet(&self, target: &UpgradeTarget) -> bool {
-        self.entry.steps.iter().any(|step| step.phase == UpgradePhase::Nodes && step.target == *target)
+    /// Returns true if this machine or pool gets the new kubelet: in place, or with the machines that replace its workers.
+    pub fn replaces_kubelet(&self, target: &UpgradeTarget, ctx: &ControllerContext) -> bool {
+        let pool = ctx.caches.pool(&metadata::namespace(&self.cluster), &target.name);
+        self.has_step(UpgradePhase::Nodes, &target.name) || pool.is_some_and(|pool| !pool.spec.hold_version)
+    }
+
+    fn has_step(&self, phase: UpgradePhase, target: &str) -> bool {
+        self.entry.steps.iter().any(|step| step.phase == phase && step.target.name == target)
     }
 
     fn machine_target(&self, machine: DevMachine, ctx: &ControllerContext) -> MachineTarget {

@@ -52,6 +52,11 @@ impl SimulatedMachines {
                 machines.fail_job(run, &why);
                 return;
             }
+            if run.script.tries_kubelet && machines.lock().obsolete_settings.contains(&run.boot.domain) {
+                machines
+                    .fail_job(run, &format!("kubelet {} rejects the settings of this node", run.script.to));
+                return;
+            }
             machines.in_job(run, |disk| {
                 disk.upgrades.set_binaries(&run.script.upgrade, Some(&run.script.to));
             });

@@ -15,6 +15,8 @@ pub(crate) struct Script {
     pub(super) emulated: Option<String>,
     /// True if the job is part of a rollback.
     pub(super) rollback: bool,
+    /// True if the preload tries the new kubelet with the node's settings.
+    pub(super) tries_kubelet: bool,
     /// Serial number of the upgrade disk.
     pub(super) serial: String,
     /// Tokens of earlier attempts that the job stops.
@@ -44,6 +46,7 @@ impl Script {
             to: text("to"),
             emulated: Some(text("emulated")).filter(|minor| !minor.is_empty()),
             rollback: value("rollback") == Some("yes"),
+            tries_kubelet: value("kubelet") == Some("yes"),
             serial: text("serial"),
             stop: text("stop").split_whitespace().map(str::to_owned).collect(),
             configuration,

@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
+use jiff::SignedDuration;
+use rstest::rstest;
 use seedbed_simulated_apiserver::Subresource;
 use seedbed_simulated_machines::Failure;
 use seedbed_simulation::harness::{child_api, create_in_child, environment, run_in_virtual_time};
-use seedbed_simulation::objects::{cluster, pool, release};
+use seedbed_simulation::objects::{cluster, cluster_upgrade, pool, release};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::run::{NEW, OLD, Run};
+use super::run::{Fault, NEW, OLD, Run};
 
 #[test]
 fn upgrade_of_a_deleted_cluster_does_not_affect_its_successor() {
@@ -172,5 +174,67 @@ fn pod_that_never_ends_stalls_the_upgrade() {
             store.merge(&kind, "default", "held", &patch, Subresource::Main).unwrap();
         });
         run.until("the upgrade is done", |run| run.phase() == "Done").await;
+    });
+}
+
+#[rstest]
+#[case::in_place(json!({}), "RolledBack")]
+#[case::replaced(json!({"upgradeStrategy": "Replace"}), "RolledBack")]
+#[case::held(json!({"holdVersion": true}), "Done")]
+fn obsolete_kubelet_setting_is_found_before_commit(#[case] pool: serde_json::Value, #[case] expected: &str) {
+    run_in_virtual_time(async {
+        let run = Run::ready(1, 1).await;
+        run.env.patch_spec("NodePool", "demo-w0", &pool).unwrap();
+        run.env.host().machines.add_obsolete_setting("default.demo-w0-0");
+        run.env.create(cluster_upgrade("next", "demo", NEW)).unwrap();
+        run.until("the upgrade ends", Run::has_ended).await;
+        assert_eq!(run.phase(), expected);
+    });
+}
+
+#[test]
+fn halted_machine_is_named_as_the_cause_of_a_wait() {
+    run_in_virtual_time(async {
+        let run = Run::started("Snapshot", 1, 1, false).await;
+        let power =
+            |state| run.env.patch_spec("DevMachine", "demo-w0-0", &json!({"powerState": state})).unwrap();
+        power("Halted");
+        run.until("explained", |run| {
+            run.condition("Succeeded").2.contains("set spec.powerState of the DevMachine to Running")
+        })
+        .await;
+        power("Running");
+        run.until("the upgrade is done", |run| run.phase() == "Done").await;
+    });
+}
+
+/// After a sleep, the wall clock is ahead of the monotonic clock.
+#[rstest]
+fn interruption_does_not_count_for_the_timeout_of_a_job(
+    #[values("sleep", "pause", "stop")] interruption: &str,
+) {
+    run_in_virtual_time(async {
+        let mut run = Run::ready(1, 1).await;
+        run.inject(Fault::Hangs).await;
+        run.start_upgrade("Snapshot", false).await;
+        sleep(Duration::from_mins(1)).await;
+        let pause = |paused| run.env.patch_spec("DevCluster", "demo", &json!({"paused": paused})).unwrap();
+        match interruption {
+            "sleep" => run.operator.as_ref().unwrap().set_clock_ahead(SignedDuration::from_hours(1)),
+            "pause" => {
+                pause(true);
+                sleep(Duration::from_hours(1)).await;
+                pause(false);
+            }
+            _ => {
+                run.operator = None;
+                sleep(Duration::from_hours(1)).await;
+                run.operator = Some(run.env.start_operator());
+            }
+        }
+        let attempt = |run: &Run| run.upgrade()["status"]["steps"][1]["attempt"].clone();
+        sleep(Duration::from_mins(40)).await;
+        assert_eq!((attempt(&run), run.state("Snapshot")), (json!(1), Some("Running".to_owned())));
+        run.until("the timeout ends the job", |run| attempt(run) == 2).await;
     });
 }

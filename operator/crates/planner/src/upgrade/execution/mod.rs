@@ -81,6 +81,9 @@ pub enum Health {
 pub struct UpgradeObservation {
     /// Whether `spec.paused` of the cluster is set.
     pub paused: bool,
+    /// Since when the operator has observed the upgrade without an interruption: its own restart, a pause of the cluster, or
+    /// the sleep of its computer.
+    pub uninterrupted_since: Timestamp,
     /// Why the upgrade is cancelled, if it is.
     pub cancel: Option<String>,
     /// What the user has to do to approve `Commit`, or `None` if it is approved.
@@ -101,6 +104,13 @@ pub struct UpgradeObservation {
     pub monitored: SoakObservation,
     /// An add-on that Helm has yet to update in the `Addons` step.
     pub pending_addon: Observed<Option<String>>,
+}
+
+impl UpgradeObservation {
+    /// Returns the time since `start` that counts for a timeout. Nothing could make progress before the last interruption ended.
+    fn waited(&self, start: Timestamp, now: Timestamp) -> SignedDuration {
+        now.duration_since(start.max(self.uninterrupted_since))
+    }
 }
 
 /// The next step of an upgrade.

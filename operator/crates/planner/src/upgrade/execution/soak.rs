@@ -17,6 +17,9 @@ use crate::upgrade::effect::Effect;
 /// How long the cluster can be unhealthy during the soak. Leaders change, and a busy API server responds
 /// late.
 const MAX_UNHEALTHY: SignedDuration = SignedDuration::from_mins(3);
+/// How long the soak continues at least after an interruption, unless the soak time is shorter. The cluster may not have run
+/// in the meantime.
+const SOAK_AFTER_INTERRUPTION: SignedDuration = SignedDuration::from_mins(5);
 /// How many times a container of the control plane can restart during the soak. Each hour allows one more
 /// restart. A component that loses its leader election on a slow machine restarts, and so do all when the
 /// machine restarts. A crashing container restarts at least every five minutes
@@ -82,7 +85,7 @@ impl SoakObservation {
 pub(super) fn soak(
     step: &UpgradeStep,
     observed: &UpgradeObservation,
-    since: SignedDuration,
+    start: Timestamp,
     now: Timestamp,
 ) -> StepAction {
     if observed.health == Health::NotChecked {
@@ -94,29 +97,40 @@ pub(super) fn soak(
         return StepAction::PersistBaseline(next);
     }
     let soak = SignedDuration::try_from(observed.soak).unwrap_or(SignedDuration::MAX);
-    if let Some(why) = permanent_failure(&baseline, &observed.monitored, since, soak, now) {
+    let waited = |start| observed.waited(start, now);
+    if let Some(why) =
+        permanent_failure(&baseline, &observed.monitored, now.duration_since(start), soak, waited)
+    {
         return StepAction::SoakFailed(format!("soak failed: {why}"));
     }
     let unhealthy_since = step.unhealthy_since.as_ref().map(|at| at.0);
     match (temporary_failure(&baseline, observed), unhealthy_since) {
         (Some(_), None) => StepAction::PersistUnhealthySince(Some(now)),
-        (Some(why), Some(at)) if now.duration_since(at) >= MAX_UNHEALTHY => StepAction::SoakFailed(format!(
+        (Some(why), Some(at)) if waited(at) >= MAX_UNHEALTHY => StepAction::SoakFailed(format!(
             "soak failed: the new control plane was unhealthy for {} s: {why}",
             MAX_UNHEALTHY.as_secs()
         )),
         (Some(why), Some(_)) => wait(format!("the new control plane is unhealthy: {why}")),
         (None, Some(_)) => StepAction::PersistUnhealthySince(None),
-        (None, None) => run_checks(step, &baseline, observed, since, soak),
+        (None, None) => {
+            let end = end(start, soak, observed.uninterrupted_since);
+            run_checks(&baseline, observed, Some(end).filter(|end| now < *end))
+        }
     }
 }
 
-/// Creates the Jobs of checks. The soak lasts until its time is over and all Jobs are complete.
+/// Returns when the soak time is over.
+fn end(start: Timestamp, soak: SignedDuration, uninterrupted_since: Timestamp) -> Timestamp {
+    let after = |at: Timestamp, time| at.checked_add(time).unwrap_or(Timestamp::MAX);
+    after(start, soak).max(after(uninterrupted_since, soak.min(SOAK_AFTER_INTERRUPTION)))
+}
+
+/// Creates the Jobs of checks. The soak lasts until its time is over and all Jobs are complete. `until` is the end of the time,
+/// unless it has passed.
 fn run_checks(
-    step: &UpgradeStep,
     baseline: &SoakBaseline,
     observed: &UpgradeObservation,
-    since: SignedDuration,
-    soak: SignedDuration,
+    until: Option<Timestamp>,
 ) -> StepAction {
     let open: Vec<_> = jobs(&observed.monitored).filter(|(check, _)| !has_passed(baseline, check)).collect();
     let start: Vec<_> = open
@@ -127,11 +141,9 @@ fn run_checks(
     if !start.is_empty() {
         return StepAction::Run(start);
     }
-    if since >= soak && open.is_empty() {
+    if until.is_none() && open.is_empty() {
         return StepAction::Done;
     }
-    let until = step.started_at.as_ref().and_then(|at| at.0.checked_add(soak).ok());
-    let until = until.filter(|_| since < soak);
     let until = until.map(|at| at.strftime(" until %H:%M:%SZ").to_string());
     let mut message = format!("monitoring the new control plane{}", until.unwrap_or_default());
     if !open.is_empty() {
@@ -198,7 +210,7 @@ fn permanent_failure(
     monitored: &SoakObservation,
     since: SignedDuration,
     soak: SignedDuration,
-    now: Timestamp,
+    waited: impl Fn(Timestamp) -> SignedDuration,
 ) -> Option<String> {
     let allowed = MAX_RESTARTS + since.as_hours();
     let found = monitored.restarts.known();
@@ -215,7 +227,7 @@ fn permanent_failure(
                 return Some(format!("the Job of check {check} failed: {words}"));
             }
             let start = baseline.jobs.iter().find(|job| job.check == check)?;
-            (now.duration_since(start.started_at.0) >= longest).then(|| {
+            (waited(start.started_at.0) >= longest).then(|| {
                 format!("the Job of check {check} did not complete within {} min", longest.as_mins())
             })
         })
@@ -309,8 +321,7 @@ mod tests {
         let baseline = baseline(&monitored(&[("etcd-a", at_first)], counts(1, 0, 0)));
         let found = monitored(&[("etcd-a", now)], counts(1, 0, 0));
         let since = SignedDuration::from_hours(hours);
-        let at = Timestamp::UNIX_EPOCH;
-        let why = permanent_failure(&baseline, &found, since, SignedDuration::from_mins(5), at);
+        let why = permanent_failure(&baseline, &found, since, SignedDuration::from_mins(5), |_| since);
         assert_eq!(why.is_some(), failed, "{why:?}");
         assert!(why.is_none_or(|why| why.contains("kube-system/etcd-a restarted")));
     }
@@ -372,7 +383,8 @@ mod tests {
         let missing = update_baseline(&passed, &job(ChildJobState::NotStarted), at(20));
         assert_eq!(missing, passed);
         let soak = SignedDuration::from_mins(1);
-        let why = permanent_failure(&missing, &job(ChildJobState::NotStarted), soak, soak, at(90_000));
+        let waited = |start| at(90_000).duration_since(start);
+        let why = permanent_failure(&missing, &job(ChildJobState::NotStarted), soak, soak, waited);
         assert_eq!(why, None);
     }
 }

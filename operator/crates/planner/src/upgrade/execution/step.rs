@@ -53,10 +53,10 @@ pub(super) fn run_step(
     observed: &UpgradeObservation,
     now: Timestamp,
 ) -> StepAction {
-    let since = elapsed(step, now);
+    let since = observed.waited(start(step, now), now);
     match step.phase {
         UpgradePhase::Preflight => StepAction::Done,
-        UpgradePhase::Soak => soak(step, observed, since, now),
+        UpgradePhase::Soak => soak(step, observed, start(step, now), now),
         UpgradePhase::Verify if !rollback => verify(observed, since, now),
         _ => match machines(step, Task::of(step.phase, drained, rollback), rollback, observed, now) {
             StepAction::Done if since < ADDONS_TIMEOUT => wait_for_addons(&observed.pending_addon),
@@ -76,8 +76,8 @@ fn wait_for_addons(pending: &Observed<Option<String>>) -> StepAction {
     StepAction::Wait(Wait::new(Reason::Upgrading, message))
 }
 
-fn elapsed(step: &UpgradeStep, now: Timestamp) -> SignedDuration {
-    step.started_at.as_ref().map_or(SignedDuration::ZERO, |at| now.duration_since(at.0))
+fn start(step: &UpgradeStep, now: Timestamp) -> Timestamp {
+    step.started_at.as_ref().map_or(now, |at| at.0)
 }
 
 fn verify(observed: &UpgradeObservation, since: SignedDuration, now: Timestamp) -> StepAction {
@@ -128,13 +128,13 @@ fn machines(
     observed: &UpgradeObservation,
     now: Timestamp,
 ) -> StepAction {
-    let since = elapsed(step, now);
+    let since = observed.waited(start(step, now), now);
     let of_pool = step.target.kind == UpgradeTargetKind::NodePool;
     // Machines of one step start one after another, and a drained one starts its job late.
     let starts_with_step =
         step.target.kind == UpgradeTargetKind::DevMachine && task != Task::Kubelet { drained: true };
     let elapsed =
-        |machine: &Machine| if starts_with_step { since } else { now.duration_since(machine.since) };
+        |machine: &Machine| if starts_with_step { since } else { observed.waited(machine.since, now) };
     let attempt = AttemptInfo { since, number: step.attempt };
     let (mut effects, mut waits, mut failed) = (Vec::new(), Vec::new(), None);
     let mut busy = 0;

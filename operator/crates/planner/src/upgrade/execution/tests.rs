@@ -1,3 +1,5 @@
+mod interruptions;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
@@ -82,6 +84,7 @@ struct Trial {
     workers: usize,
     max_parallel: usize,
     now: Timestamp,
+    uninterrupted_since: Timestamp,
     /// The time between two reconciles.
     pause: SignedDuration,
     cancel: bool,
@@ -117,6 +120,7 @@ impl Trial {
             workers,
             max_parallel,
             now,
+            uninterrupted_since: now,
             pause: SignedDuration::from_secs(1),
             cancel: false,
             restore_on_failure: false,
@@ -148,6 +152,7 @@ impl Trial {
         let token = self.step().and_then(|step| step.token.clone()).unwrap_or_default();
         UpgradeObservation {
             paused: false,
+            uninterrupted_since: self.uninterrupted_since,
             cancel: self.cancel.then(|| "spec.cancel is true".into()),
             missing_approval: None,
             restore_on_failure: self.restore_on_failure && self.upgrade.has_single_control_plane(),
