@@ -198,7 +198,16 @@ fn phase_groups_cover_all_init_phases() {
     }
     for (_, phase) in &phases {
         let patch = strategic(KubeadmDocument::InitConfiguration, &format!("skipPhases: [{phase}]"));
-        check_patches(&common::cluster(), TimingProfile::Standard, &[patch]).unwrap();
+        let optional = [
+            "preflight",
+            "upload-certs",
+            "mark-control-plane",
+            "kubelet-finalize",
+            "addon",
+            "show-join-command",
+        ];
+        let is_accepted = check_patches(&common::cluster(), TimingProfile::Standard, &[patch]).is_ok();
+        assert_eq!(is_accepted, optional.iter().any(|name| phase.starts_with(name)), "{phase}");
     }
     let groups = skipped_phases();
     assert_eq!(groups.len(), 3);

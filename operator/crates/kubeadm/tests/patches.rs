@@ -128,6 +128,14 @@ fn patches_apply_in_order() {
 }
 
 #[test]
+fn later_patch_completes_the_settings_of_the_kubelet() {
+    let patches =
+        ["{cpuManagerPolicy: static, memorySwap: {swapBehavior: NoSwap}}", "kubeReserved: {cpu: 100m}"];
+    patched(KubeletConfiguration, patches.map(|patch| strategic(KubeletConfiguration, patch)).to_vec())
+        .unwrap();
+}
+
+#[test]
 fn taints_merge_by_key_and_effect() {
     let patches = vec![
         strategic(
@@ -235,6 +243,14 @@ fn patches_for_other_documents_are_ignored() {
 #[case::kubelet_quantity_as_number(strategic(KubeletConfiguration, "systemReserved: {cpu: 1}"))]
 #[case::unknown_eviction_signal(strategic(KubeletConfiguration, "evictionHard: {memory: 100Mi}"))]
 #[case::unknown_proxy_mode(strategic(KubeProxyConfiguration, "mode: userspace"))]
+#[case::essential_phase(strategic(InitConfiguration, "skipPhases: [bootstrap-token]"))]
+#[case::misspelled_kubelet_field(strategic(KubeletConfiguration, "maxPod: 60"))]
+#[case::static_policy_without_reservation(strategic(KubeletConfiguration, "cpuManagerPolicy: static"))]
+#[case::soft_eviction_without_grace_period(strategic(
+    KubeletConfiguration,
+    "evictionSoft: {memory.available: 1Gi}"
+))]
+#[case::inverted_image_thresholds(strategic(KubeletConfiguration, "imageGCHighThresholdPercent: 70"))]
 fn invalid_patch_is_rejected(#[case] patch: KubeadmPatch) {
     let name = std::thread::current().name().unwrap().rsplit("case_").next().unwrap().to_owned();
     let error = patched(patch.target, vec![patch]).unwrap_err();

@@ -14,7 +14,7 @@ use std::{
 };
 
 use common::{init, join, network, scratch};
-use seedbed_crds::{TimingProfile, TrustedCa};
+use seedbed_crds::{RegistryMirror, TimingProfile, TrustedCa};
 use seedbed_guest_agent::GuestFile;
 use seedbed_kubeadm::{
     config::{Endpoint, SECRETS_DIR, render_init, render_join},
@@ -273,6 +273,18 @@ fn reset_keeps_files_of_users() {
 }
 
 #[test]
+fn file_of_the_user_replaces_the_mirrors_of_a_registry() {
+    let path = "/etc/containerd/certs.d/docker.io/hosts.toml";
+    let mut machine = machine("demo-workers-0");
+    let mirror =
+        RegistryMirror { registry: "docker.io".into(), endpoints: vec!["https://mirror.example".into()] };
+    machine.containerd.registry_mirrors = vec![mirror];
+    machine.files = vec![GuestFile::public(path, "from the user")];
+    let written_last = join_job(&machine).files.into_iter().rfind(|file| file.path == path);
+    assert_eq!(written_last.as_ref(), machine.files.first());
+}
+
+#[test]
 fn join_does_not_retry_permanent_errors() {
     let guest = Guest::new("script-join-refused", "demo-workers-0");
     guest.write("/fail", b"2");
@@ -294,7 +306,7 @@ fn containerd_trusts_the_authorities_of_the_user() {
         GuestFile::public("/usr/local/share/ca-certificates/README", "no certificate"),
     ];
     assert_done(&guest.run(&join_job(&machine)));
-    let expected = format!("public\nno line break\n{}\n", common::CA.trim_end());
+    let expected = format!("public\n{}\nno line break\n", common::CA.trim_end());
     assert_eq!(fs::read_to_string(guest.path(bundle)).unwrap(), expected);
     assert_eq!(guest.calls(), ["systemctl restart containerd.service", "kubeadm join --config"]);
 }

@@ -18,9 +18,10 @@ pub(super) fn apply_patches(
     value: Value,
     patches: &[KubeadmPatch],
 ) -> Result<Value, PatchError> {
-    patches
-        .iter()
-        .enumerate()
-        .filter(|(_, patch)| patch.target == document)
-        .try_fold(value, |value, (index, patch)| patch::apply(index, patch, &value))
+    let mut own = patches.iter().enumerate().filter(|(_, patch)| patch.target == document);
+    let result = own.clone().try_fold(value, |value, (index, patch)| patch::apply(index, patch, &value))?;
+    if let Some(last) = own.next_back() {
+        patch::check_result(last, &result)?;
+    }
+    Ok(result)
 }

@@ -210,9 +210,9 @@ fn job(
     repeat: Repeat,
     machine: &Machine,
 ) -> Result<JobFiles, ContainerdError> {
-    // The user's files come first, so that they cannot overwrite files of the operator.
-    let mut files = machine.files.clone();
-    files.extend(containerd::files(&machine.containerd)?);
+    // The user's files can replace the `hosts.toml` of a registry, which has more settings than the spec, but no other files.
+    let mut files = containerd::files(&machine.containerd)?;
+    files.extend_from_slice(&machine.files);
     files.extend(drop_in::files(machine.timing));
     files.extend(machine.virtual_ip.into_iter().flat_map(|ip| virtual_ip::files(ip, machine.timing)));
     let script = script::render(machine, &files, kubeadm, repeat);

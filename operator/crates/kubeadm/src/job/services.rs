@@ -31,12 +31,15 @@ const SERVICES: [(&str, &str); 7] = [
 pub(super) fn commands(files: &[GuestFile]) -> Vec<String> {
     let has = |start: &str| files.iter().any(|file| file.path.starts_with(start));
     let has_unit = |service: &str| has(&format!("/etc/systemd/system/{service}.service"));
+    // Settings of systemd itself, such as the default environment and limits of services.
+    let configures_systemd = has("/etc/systemd/system.conf");
     let mut commands = Vec::new();
-    if has("/etc/systemd/system/") {
+    if configures_systemd || has("/etc/systemd/system/") {
         commands.push("systemctl daemon-reload".to_owned());
     }
     for (service, configuration) in SERVICES {
-        if has(configuration) || has_unit(service) {
+        // On Debian, sshd is an alias of ssh.
+        if has(configuration) || has_unit(service) || service == "sshd" && has_unit("ssh") {
             commands.push(format!("systemctl restart {service}.service"));
         }
     }
@@ -46,6 +49,7 @@ pub(super) fn commands(files: &[GuestFile]) -> Vec<String> {
     };
     let restarts = has(TRUSTED_CAS_DIR)
         || has_unit("containerd")
+        || configures_systemd
         // Drop-ins of all services.
         || has("/etc/systemd/system/service.d/")
         || files.iter().any(configures_containerd);
@@ -82,6 +86,8 @@ mod tests {
             ("/etc/systemd/system/service.d/proxy.conf", "daemon-reload, restart containerd"),
             ("/etc/systemd/system/kubelet.service.d/proxy.conf", "daemon-reload, start containerd"),
             ("/etc/systemd/system/sshd.service.d/a.conf", "daemon-reload, restart sshd, start containerd"),
+            ("/etc/systemd/system/ssh.service.d/a.conf", "daemon-reload, restart sshd, start containerd"),
+            ("/etc/systemd/system.conf.d/proxy.conf", "daemon-reload, restart containerd"),
             ("/etc/modules-load.d/ipvs.conf", "restart systemd-modules-load, start containerd"),
             ("/etc/sysctl.d/90-maps.conf", "restart systemd-sysctl, start containerd"),
             ("/etc/systemd/networkd.conf.d/a.conf", "restart systemd-networkd, start containerd"),

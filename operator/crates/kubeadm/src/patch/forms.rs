@@ -2,15 +2,9 @@
 
 use std::net::IpAddr;
 
-/// The phases of `kubeadm init`. kubeadm refuses to skip any other.
-const INIT_PHASES: &str = "preflight \
-    certs certs/ca certs/apiserver certs/apiserver-kubelet-client certs/front-proxy-ca certs/front-proxy-client \
-    certs/etcd-ca certs/etcd-server certs/etcd-peer certs/etcd-healthcheck-client certs/apiserver-etcd-client certs/sa \
-    kubeconfig kubeconfig/admin kubeconfig/super-admin kubeconfig/kubelet kubeconfig/controller-manager kubeconfig/scheduler \
-    etcd etcd/local control-plane control-plane/apiserver control-plane/controller-manager control-plane/scheduler \
-    kubelet-start wait-control-plane upload-config upload-config/kubeadm upload-config/kubelet upload-certs \
-    mark-control-plane bootstrap-token kubelet-finalize kubelet-finalize/enable-client-cert-rotation \
-    kubelet-finalize/experimental-cert-rotation addon addon/coredns addon/kube-proxy show-join-command";
+/// The phases of `kubeadm init` without which the cluster still starts, accepts nodes and can be upgraded.
+const OPTIONAL_PHASES: &str = "preflight upload-certs mark-control-plane \
+    kubelet-finalize kubelet-finalize/enable-client-cert-rotation addon addon/coredns addon/kube-proxy show-join-command";
 
 /// Labels of Kubernetes' own domains that a kubelet can set for itself, in addition to those of the domains
 /// `kubelet.kubernetes.io` and `node.kubernetes.io`.
@@ -27,9 +21,9 @@ const KUBELET_LABELS: [&str; 10] = [
     "topology.kubernetes.io/zone",
 ];
 
-/// Returns true if kubeadm accepts the string as a phase of `kubeadm init`.
-pub(super) fn is_init_phase(text: &str) -> bool {
-    INIT_PHASES.split_whitespace().any(|phase| phase == text)
+/// Returns true if the string is a phase of `kubeadm init` that a user can skip.
+pub(super) fn is_optional_phase(text: &str) -> bool {
+    OPTIONAL_PHASES.split_whitespace().any(|phase| phase == text)
 }
 
 /// Returns true if the string is the name of an argument, without the dashes that kubeadm adds.

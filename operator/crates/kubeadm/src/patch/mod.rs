@@ -11,12 +11,13 @@ mod arguments;
 mod component_fields;
 mod error;
 mod forms;
+mod kubelet_combinations;
 mod protected_fields;
 mod schema;
 mod strategic;
 
 use json_patch::PatchOperation;
-use seedbed_crds::{KubeadmPatch, KubeadmPatchType};
+use seedbed_crds::{KubeadmDocument, KubeadmPatch, KubeadmPatchType};
 use serde_json::Value;
 
 pub use error::{PatchError, PatchProblem};
@@ -46,6 +47,18 @@ pub(crate) fn apply(index: usize, patch: &KubeadmPatch, document: &Value) -> Res
     arguments::check(&result).map_err(failed)?;
     protected_fields::check(patch.target, document, &result).map_err(failed)?;
     Ok(result)
+}
+
+/// Validates what only the result of all patches of a document can show, because one patch can complete another. `last` is the
+/// last of them, with its index.
+pub(crate) fn check_result(
+    (index, last): (usize, &KubeadmPatch),
+    document: &Value,
+) -> Result<(), PatchError> {
+    if last.target != KubeadmDocument::KubeletConfiguration {
+        return Ok(());
+    }
+    kubelet_combinations::check(document).map_err(|problem| PatchError::new(index, last, problem))
 }
 
 fn read<T: serde::de::DeserializeOwned>(patch: &KubeadmPatch) -> Result<T, PatchProblem> {

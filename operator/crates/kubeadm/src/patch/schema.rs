@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{
     PatchProblem, component_fields,
-    forms::{is_argument, is_certificate_name, is_dns_label, is_init_phase},
+    forms::{is_argument, is_certificate_name, is_dns_label, is_optional_phase},
 };
 
 /// The type of a field.
@@ -21,8 +21,8 @@ pub(super) enum FieldType {
     /// A map with arbitrary keys.
     MapOf(&'static FieldType),
     Object(&'static [(&'static str, FieldType)]),
-    /// A map in which these fields have a type, and all others can have any value. An entry can name several fields,
-    /// separated by spaces.
+    /// A map in which these fields have a type, and all others can have any value unless their names look like a
+    /// misspelling. An entry can name several fields, separated by spaces.
     Known(&'static [(&'static str, FieldType)]),
     /// Any value; used for types of the core API.
     Any,
@@ -116,7 +116,13 @@ const INIT: FieldType = Object(&[
     ("localAPIEndpoint", API_ENDPOINT),
     ("nodeRegistration", NODE_REGISTRATION),
     ("patches", PATCHES),
-    ("skipPhases", List(&Form("a phase of kubeadm init, for example addon/kube-proxy", is_init_phase))),
+    (
+        "skipPhases",
+        List(&Form(
+            "a phase that the cluster can do without, for example addon/kube-proxy",
+            is_optional_phase,
+        )),
+    ),
     ("timeouts", TIMEOUTS),
 ]);
 const JOIN: FieldType = Object(&[
@@ -251,11 +257,32 @@ fn check_value(path: &str, expected_type: &FieldType, value: &Value) -> Result<(
             })
         }
         (Known(fields), Value::Object(map)) => map.iter().try_for_each(|(name, entry)| {
-            let known = fields.iter().find(|(names, _)| names.split_whitespace().any(|known| known == name));
-            known.map_or(Ok(()), |(_, inner)| check_value(&format!("{path}/{}", escape(name)), inner, entry))
+            let known = || {
+                fields
+                    .iter()
+                    .flat_map(|(names, inner)| names.split_whitespace().map(move |name| (name, inner)))
+            };
+            if let Some((_, inner)) = known().find(|(known, _)| known == name) {
+                return check_value(&format!("{path}/{}", escape(name)), inner, entry);
+            }
+            let similar: Vec<_> =
+                known().map(|(known, _)| known).filter(|known| is_misspelling(name, known)).collect();
+            if similar.is_empty() {
+                return Ok(());
+            }
+            Err(PatchProblem::UnknownField {
+                path: path.to_owned(),
+                field: name.clone(),
+                known: similar.join(", "),
+            })
         }),
         (MapOf(_) | Object(_) | Known(_), _) => wrong("a map"),
     }
+}
+
+/// Returns true if the names differ only in case, and in one character of four but at most two.
+fn is_misspelling(name: &str, known: &str) -> bool {
+    strsim::osa_distance(&name.to_lowercase(), &known.to_lowercase()) <= (known.len() / 4).min(2)
 }
 
 fn names(fields: &[(&str, FieldType)]) -> String {
