@@ -4,6 +4,7 @@
 //! can also install a pod network.
 
 use ipnet::Ipv4Net;
+use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
@@ -11,11 +12,14 @@ use seedbed_crds::{Addon, HttpProxy};
 use seedbed_kubeadm::job::ADMIN_KUBECONFIG;
 use seedbed_planner::addons::{AddonJob, REMOVAL};
 use seedbed_planner::ipam;
-use seedbed_planner::names::{ADDON_LABEL, ADDON_NAMESPACE_LABEL, ADDON_REVISION_LABEL, addon_job};
+use seedbed_planner::names::{
+    ADDON_LABEL, ADDON_NAMESPACE_LABEL, ADDON_REVISION_LABEL, ADDON_SEQUENCE_LABEL, addon_job,
+};
 use seedbed_planner::upgrade::execution::ChildJobState;
 use serde_json::{Value, json};
 
-use crate::child::jobs::{self, JobRef, JobRequest};
+use crate::child::jobs::{self, JobRef, JobRequest, PodProblems};
+use crate::child::nodes::CONTROL_PLANE_LABEL;
 use crate::child::{ChildClusterError, ClusterKey};
 
 /// The namespace of the Jobs.
@@ -31,6 +35,7 @@ const TRUSTED_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
 pub fn install_addon(
     addon: &Addon,
     revision: &str,
+    sequence: u64,
     node_cidr: &Ipv4Net,
     proxy: Option<HttpProxy>,
 ) -> JobRequest {
@@ -49,18 +54,19 @@ pub fn install_addon(
     if let Some(address) = ipam::ingress_address(node_cidr) {
         environment.push(("INGRESS_ADDRESS", address.to_string()));
     }
-    job("install", &addon.name, revision, addon.release_namespace(), environment)
+    job("install", &addon.name, revision, sequence, addon.release_namespace(), environment)
 }
 
 /// Returns the Job that removes the add-on.
-pub fn remove_addon(name: &str, release_namespace: &str) -> JobRequest {
-    job("remove", name, REMOVAL, release_namespace, Vec::new())
+pub fn remove_addon(name: &str, sequence: u64, release_namespace: &str) -> JobRequest {
+    job("remove", name, REMOVAL, sequence, release_namespace, Vec::new())
 }
 
 fn job(
     command: &str,
     addon: &str,
     revision: &str,
+    sequence: u64,
     release_namespace: &str,
     environment: Vec<(&str, String)>,
 ) -> JobRequest {
@@ -72,6 +78,7 @@ fn job(
         .collect();
     let labels = json!({
         ADDON_LABEL: addon, ADDON_REVISION_LABEL: revision, ADDON_NAMESPACE_LABEL: release_namespace,
+        ADDON_SEQUENCE_LABEL: sequence.to_string(),
     });
     let object = json!({
         "apiVersion": "batch/v1",
@@ -83,7 +90,7 @@ fn job(
                 // The pods of failed attempts stay, with the reason.
                 "restartPolicy": "Never",
                 "hostNetwork": true,
-                "nodeSelector": {"node-role.kubernetes.io/control-plane": ""},
+                "nodeSelector": {CONTROL_PLANE_LABEL: ""},
                 "tolerations": [{"operator": "Exists"}],
                 "automountServiceAccountToken": false,
                 "containers": [{
@@ -116,10 +123,10 @@ fn job(
 pub struct ExistingAddonJob {
     /// What the Job does, and its state.
     pub job: AddonJob,
-    /// The namespace of the Helm release.
-    pub release_namespace: String,
-    /// The end of the output of the last failed attempt, unless a later one succeeded.
-    pub last_failure: Option<String>,
+    /// When the Job was created.
+    pub created_at: Timestamp,
+    /// Why its pods do not start or have failed, unless the Job is complete.
+    pub problems: PodProblems,
     /// Identifies the Job.
     pub reference: JobRef,
 }
@@ -136,10 +143,8 @@ pub(super) async fn list(
     let mut all = Vec::with_capacity(found.items.len());
     for job in &found.items {
         let Some(mut existing) = existing(job) else { continue };
-        if job.status.as_ref().and_then(|status| status.failed).unwrap_or_default() > 0
-            && existing.job.state != ChildJobState::Complete
-        {
-            existing.last_failure = jobs::failure_message(client, cluster, &existing.reference).await?;
+        if existing.job.state != ChildJobState::Complete {
+            existing.problems = jobs::pod_problems(client, cluster, &existing.reference).await?;
         }
         all.push(existing);
     }
@@ -150,9 +155,15 @@ fn existing(job: &Job) -> Option<ExistingAddonJob> {
     let label = |name: &str| job.labels().get(name).cloned();
     let (addon, revision) = (label(ADDON_LABEL)?, label(ADDON_REVISION_LABEL)?);
     (job.name_any() == addon_job(&addon, &revision)).then(|| ExistingAddonJob {
-        job: AddonJob { addon, revision, state: jobs::state(job) },
-        release_namespace: label(ADDON_NAMESPACE_LABEL).unwrap_or_default(),
-        last_failure: None,
+        job: AddonJob {
+            addon,
+            namespace: label(ADDON_NAMESPACE_LABEL).unwrap_or_default(),
+            sequence: label(ADDON_SEQUENCE_LABEL).and_then(|text| text.parse().ok()).unwrap_or_default(),
+            revision,
+            state: jobs::state(job),
+        },
+        created_at: job.creation_timestamp().map(|at| at.0).unwrap_or_default(),
+        problems: PodProblems::default(),
         reference: JobRef::of(job),
     })
 }
@@ -169,7 +180,7 @@ mod tests {
         let cluster = ClusterAddresses { pod_cidr: "10.100.0.0/16", api_server: ("10.64.3.11", 6443) };
         let cni = Cni { type_: CniType::Cilium, ..Cni::default() };
         let addon = pod_network::addon(&cni, cluster).unwrap();
-        let job = install_addon(&addon, "1-35", &"10.64.3.0/24".parse().unwrap(), None).object;
+        let job = install_addon(&addon, "1-35", 1, &"10.64.3.0/24".parse().unwrap(), None).object;
         let pod = &job["spec"]["template"]["spec"];
         assert_eq!(pod["hostNetwork"], true, "the node has no other network yet");
         assert_eq!(pod["tolerations"], json!([{"operator": "Exists"}]));
@@ -184,7 +195,7 @@ mod tests {
     #[test]
     fn load_balancers_get_addresses_of_the_cluster() {
         let addon = Addon { name: "metallb".into(), ..Addon::default() };
-        let job = install_addon(&addon, "1-35", &"10.64.3.0/24".parse().unwrap(), None).object.to_string();
+        let job = install_addon(&addon, "1-35", 1, &"10.64.3.0/24".parse().unwrap(), None).object.to_string();
         assert!(job.contains("10.64.3.206-10.64.3.254"), "{job}");
         assert!(job.contains("\"10.64.3.205\""), "{job}");
     }

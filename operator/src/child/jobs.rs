@@ -1,8 +1,10 @@
 //! Jobs that the operator runs in a child cluster.
 
+use std::cmp::Reverse;
+
 use http::{Request, StatusCode};
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ContainerState, Pod, PodStatus};
 use kube::api::{DeleteParams, ListParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use seedbed_planner::upgrade::execution::ChildJobState;
@@ -97,13 +99,48 @@ pub(super) fn state(job: &Job) -> ChildJobState {
         .unwrap_or(ChildJobState::Running)
 }
 
-/// Returns what the last failed pod of the Job printed at its end, if its containers have the termination message policy
-/// `FallbackToLogsOnError`.
-pub(super) async fn failure_message(
+/// What keeps the pods of a Job from succeeding.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PodProblems {
+    /// Why the newest pod is not scheduled, or why its container does not start.
+    pub pending: Option<String>,
+    /// What the last failed pod printed at its end, if its containers have the termination message policy
+    /// `FallbackToLogsOnError`.
+    pub last_failure: Option<String>,
+}
+
+impl PodProblems {
+    fn of(mut pods: Vec<Pod>) -> Self {
+        pods.sort_by_key(|pod| Reverse(pod.metadata.creation_timestamp.clone()));
+        let newest = pods.first().and_then(|pod| pod.status.as_ref());
+        let statuses = pods.iter().filter_map(|pod| pod.status.as_ref());
+        let outputs = statuses
+            .flat_map(container_states)
+            .filter_map(|state| state.terminated.as_ref()?.message.as_ref());
+        // Helm repeats the same error on many lines. The last ones are about its result.
+        let mut outputs = outputs.map(|output| last_characters(output.trim(), MAX_MESSAGE_LENGTH));
+        Self { pending: newest.and_then(pending), last_failure: outputs.find(|text| !text.is_empty()) }
+    }
+}
+
+fn container_states(pod: &PodStatus) -> impl Iterator<Item = &ContainerState> {
+    pod.container_statuses.iter().flatten().filter_map(|container| container.state.as_ref())
+}
+
+/// Returns the message of the scheduler or the kubelet. A container that is only being created has none.
+fn pending(pod: &PodStatus) -> Option<String> {
+    let unscheduled =
+        pod.conditions.iter().flatten().filter(|c| c.type_ == "PodScheduled" && c.status == "False");
+    let waiting = container_states(pod).filter_map(|state| state.waiting.as_ref());
+    unscheduled.map(|c| &c.message).chain(waiting.map(|state| &state.message)).find_map(Clone::clone)
+}
+
+/// Reads the pods of the Job.
+pub(super) async fn pod_problems(
     client: &Client,
     cluster: &ClusterKey,
     job: &JobRef,
-) -> Result<Option<String>, ChildClusterError> {
+) -> Result<PodProblems, ChildClusterError> {
     let selector = format!("batch.kubernetes.io/job-name={}", job.name);
     let pods = Api::<Pod>::namespaced(client.clone(), &job.namespace)
         .list(&ListParams::default().labels(&selector))
@@ -115,13 +152,7 @@ pub(super) async fn failure_message(
                 &error,
             )
         })?;
-    let last = pods.items.into_iter().max_by_key(|pod| pod.metadata.creation_timestamp.clone());
-    let statuses = last.and_then(|pod| pod.status?.container_statuses).unwrap_or_default();
-    let messages = statuses.into_iter().filter_map(|status| status.state?.terminated?.message);
-    // Helm repeats the same error on many lines. The last ones are about its result.
-    Ok(messages
-        .map(|message| last_characters(message.trim(), MAX_MESSAGE_LENGTH))
-        .find(|text| !text.is_empty()))
+    Ok(PodProblems::of(pods.items))
 }
 
 /// Maximum number of characters of a failed pod's output in a message.
@@ -170,5 +201,31 @@ mod tests {
         assert_eq!(state_with(condition("Complete", "False")), ChildJobState::Running);
         assert_eq!(state_with(condition("Complete", "True")), ChildJobState::Complete);
         assert_eq!(state_with(condition("Failed", "True")), ChildJobState::Failed("R: m".into()));
+    }
+
+    #[test]
+    fn pod_that_does_not_start_is_explained() {
+        let pod = |minute: u8, status: Value| -> Pod {
+            let metadata = json!({"creationTimestamp": format!("2026-01-01T00:0{minute}:00Z")});
+            serde_json::from_value(json!({"metadata": metadata, "status": status})).unwrap()
+        };
+        let container = |state: Value| json!({"containerStatuses": [{"name": "helm", "state": state}]});
+        let failed = pod(0, container(json!({"terminated": {"exitCode": 1, "message": "no such chart\n"}})));
+        let unscheduled =
+            json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": "no node"}]});
+        for (status, expected) in [
+            (container(json!({"waiting": {"reason": "ContainerCreating"}})), None),
+            (
+                container(json!({"waiting": {"reason": "ErrImagePull", "message": "not found"}})),
+                Some("not found"),
+            ),
+            (unscheduled, Some("no node")),
+        ] {
+            let found = PodProblems::of(vec![failed.clone(), pod(1, status)]);
+            assert_eq!(
+                (found.pending.as_deref(), found.last_failure.as_deref()),
+                (expected, Some("no such chart"))
+            );
+        }
     }
 }

@@ -176,8 +176,17 @@ impl ClusterPlan {
     }
 
     /// Returns the settings of containerd for a cluster with these settings of its own.
-    pub fn containerd(&self, cluster: Option<&Containerd>) -> Containerd {
-        containerd::merge(&self.host_containerd, &cluster.cloned().unwrap_or_default())
+    ///
+    /// No proxy reaches the cluster's own addresses and names. Network plugins inherit containerd's environment, and Calico's
+    /// calls the API server.
+    pub fn containerd(&self, cluster: Option<&Containerd>, node_cidr: Ipv4Net) -> Containerd {
+        let mut settings = containerd::merge(&self.host_containerd, &cluster.cloned().unwrap_or_default());
+        if let Some(proxy) = &mut settings.proxy {
+            let ranges = [node_cidr, self.pod_cidr, self.service_cidr].map(|range| range.to_string());
+            let zones = [self.dns_zone(), names::ingress_domain(&self.namespace, &self.name)];
+            proxy.no_proxy.extend(ranges.into_iter().chain(zones).chain(self.endpoint_host.clone()));
+        }
+        settings
     }
 
     /// Returns the DNS zone of the cluster's network.
@@ -194,4 +203,26 @@ pub fn shared_endpoint(host: Option<&String>, api_server: Ipv4Addr) -> Endpoint 
 /// Returns the pool's patches.
 pub fn pool_patches(pool: &NodePool) -> Vec<KubeadmPatch> {
     pool.spec.kubeadm.clone().unwrap_or_default().patches
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::objects::{new_cluster, new_host};
+
+    #[test]
+    fn addresses_of_the_cluster_bypass_the_proxy() {
+        let mut cluster = new_cluster();
+        cluster.spec.control_plane_endpoint = Some("api.example.com".to_owned());
+        let plan = ClusterPlan::new(&cluster, TimingProfile::Standard, &new_host().spec).unwrap();
+        let settings = json!({"proxy": {"https": "http://proxy.example:3128", "noProxy": ["corp.example"]}});
+        let settings = serde_json::from_value(settings).unwrap();
+        let proxy = plan.containerd(Some(&settings), "10.64.3.0/24".parse().unwrap()).proxy.unwrap();
+        let network = &cluster.spec.network;
+        for direct in
+            ["corp.example", "10.64.3.0/24", &network.pod_cidr, &network.service_cidr, "api.example.com"]
+        {
+            assert!(proxy.no_proxy.iter().any(|found| found == direct), "{direct}: {proxy:?}");
+        }
+    }
 }

@@ -187,7 +187,7 @@ impl MachinePlan<'_> {
             virtual_ip: None,
             files: self.files().map(|f| file(f, contents)).collect::<Result<_, _>>()?,
             network,
-            containerd: self.cluster.containerd(spec.containerd.as_ref()),
+            containerd: self.cluster.containerd(spec.containerd.as_ref(), self.node_cidr),
             timing: self.cluster.timing,
             pre_commands: commands(&spec.pre_kubeadm_commands, |p| &p.spec.pre_kubeadm_commands),
             post_commands: commands(&spec.post_kubeadm_commands, |p| &p.spec.post_kubeadm_commands),

@@ -13,6 +13,8 @@ pub const REMOVAL: &str = "removal";
 pub struct DesiredAddon {
     /// The name.
     pub name: String,
+    /// The namespace of the Helm release.
+    pub namespace: String,
     /// Identifies the settings and the minor version of Kubernetes; see [`addon_revision`](crate::names::addon_revision).
     pub revision: String,
     /// Whether it is the pod network, without which nodes are not Ready.
@@ -23,9 +25,14 @@ impl DesiredAddon {
     /// Returns true if the Job has installed these settings, perhaps for an earlier version of Kubernetes.
     pub fn is_installed_by(&self, job: &AddonJob) -> bool {
         let settings = |revision: &str| revision.split('-').next().map(str::to_owned);
-        job.addon == self.name
+        self.is_release_of(job)
             && job.state == ChildJobState::Complete
             && settings(&job.revision) == settings(&self.revision)
+    }
+
+    /// Returns true if the Job works on the release of this add-on. In another namespace, it is another release.
+    fn is_release_of(&self, job: &AddonJob) -> bool {
+        job.addon == self.name && job.namespace == self.namespace
     }
 }
 
@@ -34,6 +41,10 @@ impl DesiredAddon {
 pub struct AddonJob {
     /// The name of the add-on.
     pub addon: String,
+    /// The namespace of the Helm release.
+    pub namespace: String,
+    /// The position among the existing Jobs; see [`next_sequence`].
+    pub sequence: u64,
     /// The revision of the settings that the Job installs, or [`REMOVAL`].
     pub revision: String,
     /// The state of the Job.
@@ -41,9 +52,9 @@ pub struct AddonJob {
 }
 
 impl AddonJob {
-    /// Returns true if the Job installs the current settings of its add-on, or removes an add-on that is no longer desired.
+    /// Returns true if the Job installs the current settings of its add-on, or removes a release that is no longer desired.
     pub fn is_current(&self, desired: &[DesiredAddon]) -> bool {
-        match desired.iter().find(|addon| addon.name == self.addon) {
+        match desired.iter().find(|addon| addon.is_release_of(self)) {
             Some(addon) => self.revision == addon.revision,
             None => self.revision == REMOVAL,
         }
@@ -57,8 +68,8 @@ pub enum AddonAction {
     IssueCertificate,
     /// Create the Job that installs this add-on with its current settings.
     Install(String),
-    /// Create the Job that removes this add-on.
-    Remove(String),
+    /// Create the Job that removes this add-on from this namespace.
+    Remove(String, String),
     /// Delete the Job of this add-on and revision.
     DeleteJob(String, String),
 }
@@ -102,38 +113,59 @@ pub fn pending_update(jobs: &[AddonJob], kubernetes_minor: u32) -> Option<&str> 
     installed.map(|job| job.addon.as_str()).find(|addon| !is_finished(addon))
 }
 
+/// Returns the number of a new Job, which is higher than those of all others. Clocks of guests can jump, so the times of creation
+/// do not tell the order.
+pub fn next_sequence<'a>(jobs: impl IntoIterator<Item = &'a AddonJob>) -> u64 {
+    jobs.into_iter().map(|job| job.sequence).max().unwrap_or_default().saturating_add(1)
+}
+
 /// One Job runs at a time, so that add-ons take little memory and processor time from workloads.
 fn next_job(desired: &[DesiredAddon], jobs: &[AddonJob]) -> Option<AddonAction> {
     let wanted = |job: &AddonJob| job.is_current(desired);
+    let is_removed = |job: &AddonJob| !desired.iter().any(|addon| addon.is_release_of(job));
+    let of_addon = |name: &str| jobs.iter().filter(|job| job.addon == name).collect::<Vec<_>>();
     let delete = |job: &AddonJob| AddonAction::DeleteJob(job.addon.clone(), job.revision.clone());
+    let remove = |job: &AddonJob| AddonAction::Remove(job.addon.clone(), job.namespace.clone());
+    // The user reverted a change. The later Job may have changed the release, even if it failed, so the earlier one runs again.
+    let is_superseded =
+        |job: &AddonJob| of_addon(&job.addon).iter().any(|other| other.sequence > job.sequence);
+    if let Some(job) = jobs.iter().find(|job| wanted(job) && is_superseded(job)) {
+        return Some(delete(job));
+    }
     // A Job that cannot finish, for example because its chart does not exist, must not block the one with the correction.
     if let Some(job) = jobs.iter().find(|job| job.state == ChildJobState::Running && !wanted(job)) {
-        return Some(delete(job));
+        // Without another Job, nothing would remember what this one has installed so far.
+        let is_last_record = is_removed(job) && of_addon(&job.addon).len() == 1;
+        return Some(if is_last_record { remove(job) } else { delete(job) });
     }
     if jobs.iter().any(|job| job.state == ChildJobState::Running) {
         return None;
     }
     for addon in desired {
-        let mut own = jobs.iter().filter(|job| job.addon == addon.name);
-        match own.clone().find(|job| wanted(job)) {
+        let own = of_addon(&addon.name);
+        // The release in the old namespace is removed first, because both would own the same cluster-wide objects.
+        if own.iter().any(|job| is_removed(job)) {
+            continue;
+        }
+        match own.iter().find(|job| wanted(job)) {
             None => return Some(AddonAction::Install(addon.name.clone())),
             Some(current) if current.state == ChildJobState::Complete => {
-                if let Some(old) = own.find(|job| !wanted(job)) {
+                if let Some(old) = own.iter().find(|job| !wanted(job)) {
                     return Some(delete(old));
                 }
             }
             Some(_) => {}
         }
     }
-    let is_removed = |name: &str| desired.iter().all(|addon| addon.name != name);
-    jobs.iter().filter(|job| is_removed(&job.addon)).find_map(|job| {
-        let removal = jobs.iter().find(|other| other.addon == job.addon && wanted(other));
-        match removal.map(|removal| &removal.state) {
-            None => Some(AddonAction::Remove(job.addon.clone())),
+    jobs.iter().filter(|job| is_removed(job)).find_map(|job| {
+        let own = of_addon(&job.addon);
+        match own.iter().find(|other| other.revision == REMOVAL) {
+            None => Some(remove(job)),
             // The record of the removal is deleted last. Otherwise, the add-on would be removed again.
-            Some(ChildJobState::Complete) => {
-                let installation = jobs.iter().find(|other| other.addon == job.addon && !wanted(other));
-                installation.or(removal).map(delete)
+            Some(removal) if removal.state == ChildJobState::Complete => {
+                let is_installation =
+                    |other: &&&AddonJob| other.namespace == removal.namespace && other.revision != REMOVAL;
+                Some(delete(own.iter().find(is_installation).unwrap_or(removal)))
             }
             Some(_) => None,
         }
@@ -141,143 +173,4 @@ fn next_job(desired: &[DesiredAddon], jobs: &[AddonJob]) -> Option<AddonAction> 
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn addon(name: &str, revision: &str) -> DesiredAddon {
-        DesiredAddon { name: name.to_owned(), revision: revision.to_owned(), is_network: false }
-    }
-
-    /// Returns the observation of a cluster with a Ready node.
-    fn with_jobs(jobs: &[AddonJob]) -> AddonObservation {
-        AddonObservation { jobs: jobs.to_vec(), has_certificate: true, node_ready: true }
-    }
-
-    /// Lets the operator act and every Job succeed, until nothing is left to do. Returns the changes.
-    fn settle(desired: &[DesiredAddon], jobs: &mut Vec<AddonJob>) -> Vec<AddonAction> {
-        let mut actions = Vec::new();
-        loop {
-            let Some(action) = next(desired, &with_jobs(jobs)) else {
-                let Some(running) = jobs.iter_mut().find(|job| job.state == ChildJobState::Running) else {
-                    return actions;
-                };
-                running.state = ChildJobState::Complete;
-                continue;
-            };
-            let mut create = |addon: &String, revision: &str| {
-                let (addon, revision) = (addon.clone(), revision.to_owned());
-                jobs.push(AddonJob { addon, revision, state: ChildJobState::Running });
-            };
-            match &action {
-                AddonAction::Install(name) => {
-                    let addon = desired.iter().find(|addon| addon.name == *name).unwrap();
-                    create(name, &addon.revision);
-                }
-                AddonAction::Remove(name) => create(name, REMOVAL),
-                AddonAction::IssueCertificate => panic!("it exists"),
-                AddonAction::DeleteJob(name, revision) => {
-                    jobs.retain(|job| (&job.addon, &job.revision) != (name, revision));
-                }
-            }
-            actions.push(action);
-            assert!(actions.len() < 100, "never settles: {actions:?}");
-        }
-    }
-
-    #[test]
-    fn addons_are_installed_updated_and_removed() {
-        let (install, remove) =
-            (|n: &str| AddonAction::Install(n.into()), |n: &str| AddonAction::Remove(n.into()));
-        let delete = |name: &str, revision: &str| AddonAction::DeleteJob(name.into(), revision.into());
-        let mut jobs = Vec::new();
-        let both = [addon("a", "1"), addon("b", "1")];
-        assert_eq!(settle(&both, &mut jobs), [install("a"), install("b")]);
-        assert_eq!(settle(&both, &mut jobs), []);
-        assert_eq!(settle(&[addon("a", "2"), addon("b", "1")], &mut jobs), [install("a"), delete("a", "1")]);
-        assert_eq!(
-            settle(&[addon("b", "1")], &mut jobs),
-            [remove("a"), delete("a", "2"), delete("a", REMOVAL)]
-        );
-        assert_eq!(jobs.len(), 1);
-    }
-
-    #[test]
-    fn failed_removal_does_not_block_other_removals() {
-        let job = |addon: &str, revision: &str, state| AddonJob {
-            addon: addon.into(),
-            revision: revision.into(),
-            state,
-        };
-        let jobs =
-            [job("a", REMOVAL, ChildJobState::Failed(String::new())), job("b", "1", ChildJobState::Complete)];
-        assert_eq!(next(&[], &with_jobs(&jobs)), Some(AddonAction::Remove("b".into())));
-    }
-
-    #[test]
-    fn certificate_is_issued_before_the_first_addon_is_installed() {
-        let observed = AddonObservation { has_certificate: false, ..with_jobs(&[]) };
-        assert_eq!(next(&[addon("a", "1")], &observed), Some(AddonAction::IssueCertificate));
-        assert_eq!(next(&[], &observed), None, "nothing uses it");
-    }
-
-    /// Nodes become Ready only with the pod network, so its Job must not wait for them.
-    #[test]
-    fn pod_network_is_installed_before_the_node_is_ready() {
-        let desired = [DesiredAddon { is_network: true, ..addon("flannel", "1") }, addon("a", "1")];
-        let not_ready = |jobs: &[AddonJob]| AddonObservation { node_ready: false, ..with_jobs(jobs) };
-        assert_eq!(next(&desired, &not_ready(&[])), Some(AddonAction::Install("flannel".into())));
-        let job = |addon: &str| AddonJob {
-            addon: addon.into(),
-            revision: "1".into(),
-            state: ChildJobState::Complete,
-        };
-        assert_eq!(next(&desired, &not_ready(&[job("flannel")])), None);
-        assert_eq!(next(&desired, &with_jobs(&[job("flannel")])), Some(AddonAction::Install("a".into())));
-        let removed = [job("flannel"), job("removed")];
-        assert_eq!(next(&desired, &not_ready(&removed)), None, "its removal needs a Ready node");
-    }
-
-    #[test]
-    fn addon_stays_installed_while_kubernetes_is_upgraded() {
-        let old = AddonJob { addon: "a".into(), revision: "1-35".into(), state: ChildJobState::Complete };
-        assert!(addon("a", "1-36").is_installed_by(&old));
-        assert!(!addon("a", "2-35").is_installed_by(&old));
-        let again = next(&[addon("a", "1-36")], &with_jobs(&[old]));
-        assert_eq!(
-            again,
-            Some(AddonAction::Install("a".into())),
-            "Helm renders the chart for the new version"
-        );
-    }
-
-    #[test]
-    fn upgrade_waits_only_for_updates_of_installed_addons() {
-        use ChildJobState::{Complete, Failed, Running};
-        let job = |revision: &str, state| AddonJob { addon: "a".into(), revision: revision.into(), state };
-        for (jobs, expected) in [
-            (vec![job("1-35", Complete)], Some("a")),
-            (vec![job("1-35", Complete), job("1-36", Running)], Some("a")),
-            (vec![job("1-35", Complete), job("1-36", Complete)], None),
-            (vec![job("1-35", Complete), job("1-36", Failed(String::new()))], None),
-            (vec![job("1-35", Complete), job(REMOVAL, Complete)], None),
-            (vec![job("1-35", Running)], None),
-        ] {
-            assert_eq!(pending_update(&jobs, 36), expected, "{jobs:?}");
-        }
-    }
-
-    #[test]
-    fn corrected_addon_replaces_the_job_that_cannot_finish() {
-        let job = |state| AddonJob { addon: "a".into(), revision: "1".into(), state };
-        let corrected = [addon("a", "2")];
-        let delete = Some(AddonAction::DeleteJob("a".into(), "1".into()));
-        assert_eq!(next(&corrected, &with_jobs(&[job(ChildJobState::Running)])), delete);
-        let failed = job(ChildJobState::Failed(String::new()));
-        assert_eq!(
-            next(&[addon("a", "1")], &with_jobs(std::slice::from_ref(&failed))),
-            None,
-            "the same settings fail again"
-        );
-        assert_eq!(next(&corrected, &with_jobs(&[failed])), Some(AddonAction::Install("a".into())));
-    }
-}
+mod tests;

@@ -17,7 +17,7 @@ use crate::upgrade::version_target::VersionDecision;
 pub struct ControlPlaneMachine {
     /// The index in the machine's name.
     pub index: u32,
-    /// Whether the machine matches the current spec.
+    /// Whether the machine matches the current spec. Once the cluster is initialized, the version does not count.
     pub up_to_date: bool,
     /// Whether the machine is being deleted.
     pub deleting: bool,
@@ -61,6 +61,8 @@ pub struct ClusterObservation {
     pub addons_outdated: bool,
     /// Whether an upgrade is in the step that updates the add-ons.
     pub upgrade_updates_addons: bool,
+    /// Whether the preflight of the next upgrade has found errors.
+    pub preflight_failed: bool,
     /// Whether the kubeconfig Secret exists and has the current address of the API server.
     pub kubeconfig: bool,
     /// Whether the control plane was ever initialized.
@@ -90,6 +92,19 @@ impl ClusterObservation {
     /// still replaced, so it does not initialize the cluster.
     pub fn is_bootstrapped(&self) -> bool {
         self.control_planes.iter().any(|machine| machine.bootstrapped && machine.up_to_date)
+    }
+
+    /// Returns the name of the upgrade that changes of add-ons wait for. Its steps restart the API server, which interrupts Helm.
+    /// An upgrade that cannot start holds nothing back: its preflight may fail because of an add-on.
+    pub fn upgrade_before_addons(&self) -> Option<&str> {
+        match &self.version {
+            Some(VersionDecision::InProgress(name))
+                if !self.upgrade_updates_addons && (self.upgrading || !self.preflight_failed) =>
+            {
+                Some(name)
+            }
+            _ => None,
+        }
     }
 }
 
@@ -330,8 +345,7 @@ fn decide_maintenance(observed: &ClusterObservation) -> Decision {
     {
         return Decision::Run(Effect::ReplaceUnhealthyMachine);
     }
-    // The earlier steps of an upgrade restart the API server, which interrupts Helm.
-    let is_upgrading = observed.upgrading || matches!(observed.version, Some(VersionDecision::InProgress(_)));
+    let is_upgrading = observed.upgrading || observed.upgrade_before_addons().is_some();
     if observed.addons_outdated && (!is_upgrading || observed.upgrade_updates_addons) {
         return Decision::Run(Effect::ChangeAddons);
     }
@@ -452,6 +466,7 @@ mod tests {
             orphaned_nodes: false,
             addons_outdated: false,
             upgrade_updates_addons: false,
+            preflight_failed: false,
             kubeconfig: false,
             initialized: false,
             initialized_persisted: false,

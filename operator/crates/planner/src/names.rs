@@ -26,6 +26,8 @@ pub const ADDON_LABEL: &str = "seedbed.dev/addon";
 pub const ADDON_REVISION_LABEL: &str = "seedbed.dev/addon-revision";
 /// Label with the namespace of the add-on's Helm release, on the same Jobs.
 pub const ADDON_NAMESPACE_LABEL: &str = "seedbed.dev/addon-namespace";
+/// The label of an add-on's Job with a number that is higher than those of all earlier Jobs.
+pub const ADDON_SEQUENCE_LABEL: &str = "seedbed.dev/addon-sequence";
 /// Annotation with the generation of the cluster's spec, on upgrades that the cluster created.
 pub const GENERATION_ANNOTATION: &str = "seedbed.dev/for-generation";
 /// Annotation that requests a restart of a machine. The operator removes it when the machine is off.

@@ -110,10 +110,12 @@ pub fn next_action(scope: &ClusterScope, state: &ObservedAddons) -> Option<Addon
 fn desired(cluster: &DevCluster, version: Version) -> Vec<DesiredAddon> {
     let cni = &cluster.spec.cni;
     // A later operator may install another version of the chart, but not because of that alone.
-    let network = pod_network::release(cni.type_).map(|(name, _)| (name, json!(cni), true));
-    let addons = cluster.spec.addons.iter().map(|addon| (addon.name.as_str(), json!(addon), false));
-    let desired = |(name, settings, is_network): (&str, Value, bool)| DesiredAddon {
+    let network = pod_network::release(cni.type_).map(|release| (release, json!(cni), true));
+    let addons = cluster.spec.addons.iter();
+    let addons = addons.map(|addon| ((addon.name.as_str(), addon.release_namespace()), json!(addon), false));
+    let desired = |((name, namespace), settings, is_network): ((&str, &str), Value, bool)| DesiredAddon {
         name: name.to_owned(),
+        namespace: namespace.to_owned(),
         revision: addon_revision(&settings.to_string(), version.minor),
         is_network,
     };
@@ -143,6 +145,7 @@ pub async fn execute(scope: &ClusterScope, ctx: &ControllerContext) -> Result<()
     };
     let state = read(requirements, &**child, ctx).await?;
     let (existing, version) = (state.jobs.clone(), state.version);
+    let sequence = addons::next_sequence(existing.iter().map(|existing| &existing.job));
     match next_action(scope, &Some(Observed::Known(state))) {
         None => {}
         Some(AddonAction::IssueCertificate) => issue_certificate(scope, &**child, ctx).await?,
@@ -151,14 +154,14 @@ pub async fn execute(scope: &ClusterScope, ctx: &ControllerContext) -> Result<()
             if let (Some(addon), Some(desired)) = (find_addon(scope, &name), desired) {
                 let node_cidr = &stored.allocations.node_cidr;
                 let containerd = scope.cluster.spec.containerd.as_ref();
-                let proxy = scope.plan.as_ref().and_then(|plan| plan.containerd(containerd).proxy);
-                child.create_job(&child::install_addon(&addon, &desired.revision, node_cidr, proxy)).await?;
+                let proxy =
+                    scope.plan.as_ref().and_then(|plan| plan.containerd(containerd, *node_cidr).proxy);
+                let job = child::install_addon(&addon, &desired.revision, sequence, node_cidr, proxy);
+                child.create_job(&job).await?;
             }
         }
-        Some(AddonAction::Remove(name)) => {
-            if let Some(last) = existing.iter().rfind(|existing| existing.job.addon == name) {
-                child.create_job(&child::remove_addon(&name, &last.release_namespace)).await?;
-            }
+        Some(AddonAction::Remove(name, namespace)) => {
+            child.create_job(&child::remove_addon(&name, sequence, &namespace)).await?;
         }
         Some(AddonAction::DeleteJob(name, revision)) => {
             let is_meant = |job: &AddonJob| job.addon == name && job.revision == revision;

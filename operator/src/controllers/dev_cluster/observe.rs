@@ -106,6 +106,7 @@ pub async fn observe(
             .active_upgrade(&scope.cluster)
             .as_ref()
             .is_some_and(updates_addons),
+        preflight_failed: upgrades::has_failed_preflight(&scope.cluster, ctx),
         upgrading: ctx.caches.active_upgrade(&scope.cluster).is_some(),
         version: upgrades::decide(scope, ctx),
         expired_upgrades: upgrades::expired(scope, ctx),

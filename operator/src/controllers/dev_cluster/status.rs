@@ -67,7 +67,8 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     if let (Verdict::Blocked(why), None) = (&observed.health, &observed.recovery) {
         explain_unhealthy_machines(&mut updates, why);
     }
-    updates.extend(addons::condition(scope, addons));
+    updates.extend(addons::condition(scope, addons, observed.upgrade_before_addons()));
+    updates.extend(observed.initialized.then(|| up_to_date(scope, observed)));
     updates.extend(workloads(scope).filter(|_| initialized));
     let summary = summary(decision, &updates, initialized);
     let summary_conditions = summary_conditions(&summary, &updates);
@@ -632,6 +633,7 @@ mod tests {
             orphaned_nodes: false,
             addons_outdated: false,
             upgrade_updates_addons: false,
+            preflight_failed: false,
             kubeconfig: true,
             initialized: true,
             initialized_persisted: true,

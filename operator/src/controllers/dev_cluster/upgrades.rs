@@ -3,6 +3,7 @@
 use jiff::SignedDuration;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
+use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
     ClusterUpgrade, ClusterUpgradeSpec, DevCluster, LocalReference, OnFailureAfterCommit, default_soak,
 };
@@ -16,6 +17,7 @@ use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::delete::delete as delete_object;
+use crate::resources::conditions::HasConditions;
 use crate::resources::upgrade;
 
 /// Interval at which the watch refreshes the version of an API server.
@@ -46,6 +48,16 @@ pub fn decide(scope: &ClusterScope, ctx: &ControllerContext) -> Option<VersionDe
     };
     let namespace = metadata::namespace(cluster);
     Some(version_target::decide(&observed, &|name| ctx.caches.has_upgrade(&namespace, name)))
+}
+
+/// Returns true if an upgrade of the cluster cannot start, because its preflight has found errors.
+pub fn has_failed_preflight(cluster: &DevCluster, ctx: &ControllerContext) -> bool {
+    let has_failed = |upgrade: &ClusterUpgrade| {
+        upgrade.condition(condition::SUCCEEDED).is_some_and(|c| c.reason == Reason::PreflightFailed.as_str())
+    };
+    ctx.caches
+        .upgrades_of(&metadata::namespace(cluster), &metadata::name(cluster))
+        .any(|upgrade| !upgrade.spec.dry_run && has_failed(&upgrade))
 }
 
 /// Returns the upgrades that the operator created for the cluster.

@@ -2,6 +2,7 @@
 
 use rstest::rstest;
 use seedbed_simulation::harness::{condition, list_in_child, run_in_virtual_time};
+use seedbed_simulation::objects::cluster_upgrade;
 use serde_json::json;
 
 use super::run::{Fault, Run};
@@ -29,5 +30,28 @@ fn addons_are_updated_in_their_step(
         run.inject(fault).await;
         run.until("the step ends", |run| run.state("Addons").as_deref() == Some("Succeeded")).await;
         assert_eq!(updates(&run), 2);
+    });
+}
+
+#[test]
+fn upgrade_that_cannot_start_does_not_block_addons() {
+    run_in_virtual_time(async {
+        let run = Run::ready(1, 1).await;
+        run.env.create(cluster_upgrade("next", "demo", "v1.36.99")).unwrap();
+        run.until("the preflight fails", |run| run.condition("Succeeded").1 == "PreflightFailed").await;
+        run.env.patch_spec("DevCluster", "demo", &json!({"addons": [{"name": "metallb"}]})).unwrap();
+        run.until("installed", |run| condition(&run.env, "DevCluster", "demo", "AddonsReady").0 == "True")
+            .await;
+    });
+}
+
+#[test]
+fn addon_names_the_upgrade_that_it_waits_for() {
+    run_in_virtual_time(async {
+        let run = Run::started("Snapshot", 1, 1, false).await;
+        run.env.patch_spec("DevCluster", "demo", &json!({"addons": [{"name": "metallb"}]})).unwrap();
+        let addons = |run: &Run| condition(&run.env, "DevCluster", "demo", "AddonsReady");
+        run.until("explained", |run| addons(run).2.ends_with("waiting for ClusterUpgrade next")).await;
+        run.until("installed", |run| addons(run).0 == "True").await;
     });
 }

@@ -51,8 +51,12 @@ fn was_observed(cluster: &DevCluster) -> bool {
     last.is_some_and(|last| last.reason != Reason::WaitingForControlPlane.as_str())
 }
 
-/// Returns the condition, unless the cluster neither has nor had add-ons.
-pub fn condition(scope: &ClusterScope, state: &ObservedAddons) -> Option<ConditionUpdate> {
+/// Returns the condition, unless the cluster neither has nor had add-ons. `upgrade` is the one that changes of add-ons wait for.
+pub fn condition(
+    scope: &ClusterScope,
+    state: &ObservedAddons,
+    upgrade: Option<&str>,
+) -> Option<ConditionUpdate> {
     let type_ = condition::ADDONS_READY;
     let unknown = |why: &String| {
         Some(ConditionUpdate::new(type_, Status::Unknown, Reason::ChildClusterUnreachable, why.clone()))
@@ -73,17 +77,26 @@ pub fn condition(scope: &ClusterScope, state: &ObservedAddons) -> Option<Conditi
     let job_of = |job: &AddonJob| format!("Job kube-system/{}", addon_job(&job.addon, &job.revision));
     let failed = jobs.iter().find_map(|existing| match &existing.job.state {
         ChildJobState::Failed(why) if existing.job.is_current(&desired) => {
-            let why = existing.last_failure.as_ref().unwrap_or(why);
-            Some(format!("{}: {} failed: {why}", existing.job.addon, job_of(&existing.job)))
+            let (job, why) = (&existing.job, existing.problems.last_failure.as_ref().unwrap_or(why));
+            Some(format!(
+                "{}: {} failed: {why}; correct the add-on, or run `kubectl --namespace kube-system delete job {}` in the cluster to try again",
+                job.addon,
+                job_of(job),
+                addon_job(&job.addon, &job.revision)
+            ))
         }
         _ => None,
     });
     let working = jobs.iter().find(|existing| existing.job.state == ChildJobState::Running).map(|existing| {
         let verb = if existing.job.revision == REMOVAL { "removing" } else { "installing" };
-        let failure = existing.last_failure.as_ref();
-        let failure = failure.map(|why| format!("; its last attempt failed: {why}")).unwrap_or_default();
-        format!("{verb} {}: {} is running{failure}", existing.job.addon, job_of(&existing.job))
+        let (job, problems) = (&existing.job, &existing.problems);
+        let mut parts =
+            vec![format!("{verb} {}: {} is running since {}", job.addon, job_of(job), existing.created_at)];
+        parts.extend(problems.pending.iter().map(|why| format!("its pod does not start: {why}")));
+        parts.extend(problems.last_failure.iter().map(|why| format!("its last attempt failed: {why}")));
+        parts.join("; ")
     });
+    let until = upgrade.map(|name| format!("; waiting for ClusterUpgrade {name}")).unwrap_or_default();
     let missing: Vec<&str> =
         desired.iter().filter(|addon| !has_completed(jobs, addon)).map(|addon| addon.name.as_str()).collect();
     let surplus = jobs
@@ -94,12 +107,15 @@ pub fn condition(scope: &ClusterScope, state: &ObservedAddons) -> Option<Conditi
         (Some(message), _) => ConditionUpdate::new(type_, false, Reason::AddonFailed, message),
         (None, Some(message)) => ConditionUpdate::new(type_, false, Reason::InstallingAddons, message),
         (None, None) if !missing.is_empty() => {
-            let message = format!("not installed yet: {}", missing.join(", "));
+            let message = format!("not installed yet: {}{until}", missing.join(", "));
             ConditionUpdate::new(type_, false, Reason::InstallingAddons, message)
         }
-        (None, None) if let Some(name) = surplus => {
-            ConditionUpdate::new(type_, false, Reason::InstallingAddons, format!("not removed yet: {name}"))
-        }
+        (None, None) if let Some(name) = surplus => ConditionUpdate::new(
+            type_,
+            false,
+            Reason::InstallingAddons,
+            format!("not removed yet: {name}{until}"),
+        ),
         (None, None) => {
             let unready = match &scope.view.release_workloads {
                 Observed::Unknown(why) => return unknown(why),
