@@ -174,6 +174,7 @@ async fn node_is_configured_cordoned_and_deleted_by_uid() {
     wait_until(&fixture, "the node exists", is_cached("configured")).await;
 
     let mut settings = NodeSettings {
+        is_control_plane: false,
         labels: BTreeMap::from([("tier".into(), "web".into())]),
         pod_cidr: Some("10.244.7.0/24".into()),
     };

@@ -24,6 +24,8 @@ pub const CORDONED_BY_ANNOTATION: &str = "seedbed.dev/cordoned-by";
 pub struct NodeSettings {
     /// Labels of the node.
     pub labels: BTreeMap<String, String>,
+    /// Whether the node is a control plane. kubeadm labels it only once, so a node that registers again lacks its role.
+    pub is_control_plane: bool,
     /// Pod CIDR of the node. It is written only if the node has none, because Kubernetes does not allow
     /// changes.
     pub pod_cidr: Option<String>,
@@ -148,6 +150,9 @@ fn difference(node: &Node, settings: &NodeSettings) -> Option<Value> {
             labels.insert(key.clone(), json!(value));
         }
     }
+    if settings.is_control_plane && !node.labels().contains_key(nodes::CONTROL_PLANE_LABEL) {
+        labels.entry(nodes::CONTROL_PLANE_LABEL).or_insert(json!(""));
+    }
 
     let mut patch = Map::new();
     let mut metadata = Map::new();
@@ -181,6 +186,7 @@ mod tests {
     fn settings(labels: &[(&str, &str)], pod_cidr: Option<&str>) -> NodeSettings {
         NodeSettings {
             labels: labels.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect(),
+            is_control_plane: false,
             pod_cidr: pod_cidr.map(str::to_owned),
         }
     }

@@ -81,3 +81,13 @@ pub fn is_lost(machine: &DevMachine) -> bool {
         .condition(condition::INFRASTRUCTURE_READY)
         .is_some_and(|c| c.reason == Reason::MachineLost.as_str())
 }
+
+/// Returns true if the machine was last found not to fit on its host.
+pub fn lacks_capacity(machine: &DevMachine) -> bool {
+    machine.condition(condition::READY).is_some_and(|c| c.reason == Reason::InsufficientCapacity.as_str())
+}
+
+/// Returns true if the machine last found its cluster paused.
+pub fn is_paused(machine: &DevMachine) -> bool {
+    machine.condition(condition::READY).is_some_and(|c| c.reason == Reason::Paused.as_str())
+}

@@ -6,6 +6,7 @@ use seedbed_planner::machine::Outage;
 
 use crate::kube_ext::metadata;
 use crate::resources::conditions::HasConditions;
+use crate::resources::deletion::blocked_machine;
 use crate::resources::machine;
 
 /// How many workers are Ready, as their machines report.
@@ -20,6 +21,8 @@ pub struct WorkerReadiness {
     outages: Vec<(String, Outage)>,
     /// The reason why their state is unknown, if that is true for all of the others.
     unknown: Option<Reason>,
+    /// What blocks the creation or deletion of a worker, for the first one that needs the user.
+    blocked: Option<String>,
 }
 
 impl WorkerReadiness {
@@ -29,6 +32,7 @@ impl WorkerReadiness {
             machines.into_iter().partition(|m| machine::is_ready(m));
         not_ready.sort_by_key(|machine| metadata::name(*machine));
         let total = ready.len() + not_ready.len();
+        let blocked = not_ready.iter().find_map(|machine| blocked(machine));
         let (mut others, mut outages) = (Vec::new(), Vec::new());
         for machine in not_ready {
             match Outage::of(&machine.spec) {
@@ -44,6 +48,7 @@ impl WorkerReadiness {
             unknown: unknown.and_then(|reasons| reasons.first().copied()),
             others: others.into_iter().map(metadata::name).collect(),
             outages,
+            blocked,
         }
     }
 
@@ -73,8 +78,24 @@ impl WorkerReadiness {
             Some(_) => format!("{ready} of {desired} workers are known to be Ready; unknown: {others}"),
         };
         let outages = self.outages.iter().map(|(name, outage)| format!("{name} is {}", outage.message));
-        [summary].into_iter().chain(outages).collect::<Vec<_>>().join("; ")
+        self.with_cause([summary].into_iter().chain(outages).collect::<Vec<_>>().join("; "))
     }
+
+    /// Appends what blocks a worker to the message.
+    pub fn with_cause(&self, message: String) -> String {
+        match &self.blocked {
+            Some(cause) => format!("{message}; {cause}"),
+            None => message,
+        }
+    }
+}
+
+/// Returns what keeps the worker from being created or deleted, if waiting may not resolve it.
+fn blocked(worker: &DevMachine) -> Option<String> {
+    let is_stalled = worker.condition(condition::STALLED).is_some_and(|stalled| stalled.status == "True");
+    let ready = worker.condition(condition::READY).filter(|_| is_stalled || machine::lacks_capacity(worker));
+    blocked_machine(worker)
+        .or_else(|| Some(format!("DevMachine {}: {}", metadata::name(worker), ready?.message)))
 }
 
 /// Returns the reason why it is unknown whether the machine is Ready; none if it is known.

@@ -39,6 +39,7 @@ pub struct Operator {
     world: Environment,
     process: Arc<Process>,
     clock: Arc<VirtualClock>,
+    metrics: Arc<Metrics>,
     stop: watch::Sender<bool>,
 }
 
@@ -59,7 +60,8 @@ impl Operator {
         let process = Process::new(format!("op-{number}"));
         let clock = Arc::new(VirtualClock::starting_at(world.0.dispatcher.started));
         let (stop, stopped) = ShutdownSignal::new();
-        let operator = Self { world: world.clone(), process: process.clone(), clock, stop };
+        let metrics = Arc::new(Metrics::new().expect("metrics"));
+        let operator = Self { world: world.clone(), process: process.clone(), clock, metrics, stop };
         world.note(&format!("{} starts", process.name()));
         let made = Made::new(&operator);
         let (world, name) = (world.clone(), process.name().to_owned());
@@ -81,6 +83,11 @@ impl Operator {
     /// Whether it has ended: by itself, or because it was killed.
     pub fn has_ended(&self) -> bool {
         self.process.is_dead()
+    }
+
+    /// Returns what Prometheus would scrape.
+    pub fn metrics(&self) -> String {
+        self.metrics.render().expect("metrics")
     }
 
     /// Ends it at once.
@@ -118,6 +125,7 @@ struct Made {
     clock: Arc<dyn Clock>,
     random: Arc<dyn Randomness>,
     health: Arc<Health>,
+    metrics: Arc<Metrics>,
     identity: String,
     world: Environment,
     process: Arc<Process>,
@@ -133,6 +141,7 @@ impl Made {
         let clock: Arc<dyn Clock> = operator.clock.clone();
         let identity = process.name().to_owned();
         Self {
+            metrics: operator.metrics.clone(),
             client,
             random: Arc::new(SeededRandomness::new(world.rng(&identity))),
             health: Arc::new(Health::new(clock.clone())),
@@ -184,7 +193,7 @@ impl Made {
             hosts: Arc::new(hosts),
             uploads: Arc::new(uploads),
             child_clusters: Arc::new(child_clusters),
-            metrics: Arc::new(Metrics::new().expect("metrics")),
+            metrics: self.metrics.clone(),
             health: self.health.clone(),
             client,
             seed_uid: "seed".to_owned(),

@@ -30,7 +30,7 @@ use std::time::Duration;
 
 use seedbed_simulated_apiserver::{Preconditions, Subresource};
 use seedbed_simulation::harness::{
-    NEXT_VERSION, VERSION, child_address, child_api, create_cluster, create_in_child, environment,
+    NEXT_VERSION, VERSION, child_address, child_api, condition, create_cluster, create_in_child, environment,
     get_in_child, is_ready, list_in_child, reason, until,
 };
 use seedbed_simulation::objects::{cluster, pool};
@@ -192,6 +192,11 @@ async fn worker_rejoins_after_its_node_is_deleted() {
 fn patch(env: &Environment, kind: &str, name: &str, patch: &Value) {
     let kind = env.kind(kind);
     env.api().with(|store| store.merge(&kind, NAMESPACE, name, patch, Subresource::Main)).unwrap();
+}
+
+/// Waits until the condition `Ready` contains a text about the problem.
+async fn until_explained(env: &Environment, kind: &str, name: &str, text: &str) {
+    until(env, text, async |env| condition(env, kind, name, "Ready").2.contains(text)).await;
 }
 
 /// Creates a cluster with workers and waits until all of them have joined.

@@ -38,7 +38,7 @@ impl ResourceRequest {
 /// Checks whether a machine fits on the host besides the `allocated` ones. The error says what is missing and
 /// how to fix it.
 ///
-/// `waiting` are the older machines that have nothing on the host yet, in the order of their creation. Those
+/// `waiting` are the machines that have nothing on the host yet and precede this one, in their order. Those
 /// that fit come first, so that no two machines count on the same memory. Those that do not fit block no
 /// other machine.
 pub fn check_fit(

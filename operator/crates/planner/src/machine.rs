@@ -164,6 +164,8 @@ pub struct MachineObservation {
     pub restart: Option<Restart>,
     /// The progress of the guest's shutdown.
     pub shutdown: Shutdown,
+    /// Whether the machine is a worker without an address, and its cluster has no control plane machine.
+    pub control_plane_missing: bool,
     /// Whether the host has capacity for the machine, if it has no address yet. The error contains the
     /// numbers.
     pub capacity: Observed<Result<(), String>>,
@@ -191,6 +193,8 @@ pub struct MachineObservation {
     pub attempt: Option<BootstrapAttempt>,
     /// The kubeadm job of the current attempt.
     pub job: Observed<Job>,
+    /// A message for the user if the attempt takes much longer than kubeadm does.
+    pub job_overdue: Option<String>,
     /// Whether the pause before the next attempt is over.
     pub retry_due: bool,
     /// Whether the cluster's keys exist. A control plane needs them to start.
@@ -330,8 +334,9 @@ fn decide_provisioning(observed: &MachineObservation) -> Decision {
     let waiting = |what: &str| {
         wait(Reason::Provisioning, format!("waiting for the cluster's {what}"), RequeueHint::Soon)
     };
-    if observed.network == Network::NoCidr {
-        return waiting("node CIDR");
+    // Workers must not take the memory that their control plane is about to request.
+    if observed.network == Network::NoCidr || observed.control_plane_missing {
+        return waiting("node CIDR and control plane machine");
     }
     // The allocation comes before the network, which is created with all addresses that are allocated by
     // then. An allocated machine also holds its memory and disk space.
@@ -372,6 +377,9 @@ fn decide_bootstrap(observed: &MachineObservation) -> Decision {
                 Job::NotStarted => Decision::Run(Effect::StartJob),
                 Job::Running if observed.join_token_missing == Observed::Known(true) => {
                     Decision::Run(Effect::RecreateJoinToken)
+                }
+                Job::Running if let Some(message) = &observed.job_overdue => {
+                    stalled(Reason::Bootstrapping, message.clone())
                 }
                 Job::Running => wait(Reason::Bootstrapping, "kubeadm is running", RequeueHint::Soon),
                 Job::Succeeded => Decision::Run(Effect::RecordSuccess),

@@ -1,5 +1,6 @@
 //! `DevMachine`: one machine, from its creation to a Ready node, and its deletion.
 
+mod capacity;
 mod etcd;
 mod execute;
 mod join;

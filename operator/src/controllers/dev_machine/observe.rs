@@ -5,7 +5,6 @@ use k8s_openapi::api::core::v1::Node;
 use seedbed_crds::{BootstrapPhase, CniType, DevMachine, MachineRole, TimingProfile};
 use seedbed_hypervisor::{DomainInfo, Owner, PowerState};
 use seedbed_mutations::mutation;
-use seedbed_planner::capacity::{self, ResourceRequest};
 use seedbed_planner::etcd::Membership;
 use seedbed_planner::machine::{
     BootstrapAttempt, ControlPlane, Domain, Drain, Job, JoinAfter, MachineDeletion, MachineObservation,
@@ -14,9 +13,8 @@ use seedbed_planner::machine::{
 use seedbed_planner::{Observed, names};
 
 use super::scope::MachineScope;
-use super::{etcd, join};
+use super::{capacity, etcd, join};
 use crate::child::nodes;
-use crate::hosts::capacity::{host_capacity, resource_request};
 use crate::hosts::guest_jobs::{JobProgress, job_progress};
 use crate::hosts::releases;
 use crate::kube_ext::metadata;
@@ -26,6 +24,9 @@ use crate::resources::{cluster, machine, worker_version};
 
 /// Delay after a failed attempt, multiplied by the number of attempts.
 const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
+
+/// How long a kubeadm job may run before it needs the user. The job is not stopped: the user's commands may take that long.
+const JOB_TIMEOUT: SignedDuration = SignedDuration::from_mins(45);
 
 /// How long a guest may take to shut down before its power is cut.
 const SHUTDOWN_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
@@ -184,6 +185,7 @@ pub async fn observe(
         desired_connection: scope.machine.spec.network,
         restart: requested_restart(&scope.machine),
         shutdown: shutdown(&status, now),
+        control_plane_missing: false,
         capacity: Observed::Unknown(not_observed()),
         release: Observed::Unknown(not_observed()),
         network: if scope.stored.is_some() { Network::Down } else { Network::NoCidr },
@@ -196,6 +198,7 @@ pub async fn observe(
         agent: Observed::Unknown(not_observed()),
         attempt,
         job: Observed::Unknown(not_observed()),
+        job_overdue: job_overdue(&status, now),
         retry_due: retry_due(&status, now),
         keys: scope.child.is_some(),
         joins: scope.joins(),
@@ -250,7 +253,9 @@ async fn observe_provisioning(
     observed.reserved = Observed::from(found)
         .map(|n| n.is_some_and(|n| n.reservations.iter().any(|r| Some(&r.mac) == mac.as_ref())));
     if observed.address.is_none() {
-        observed.capacity = check_capacity(scope, ctx).await;
+        observed.control_plane_missing = scope.machine.spec.role == MachineRole::Worker
+            && machine::control_planes(&ctx.caches.machines_of_cluster(&scope.cluster)).is_empty();
+        observed.capacity = capacity::check(scope, ctx).await;
     }
     let [_, cidata] = scope.volumes();
     observed.root_volume = has_root_volume(scope).await;
@@ -387,42 +392,24 @@ fn shutdown(status: &seedbed_crds::DevMachineStatus, now: Timestamp) -> Shutdown
     }
 }
 
+fn job_overdue(status: &seedbed_crds::DevMachineStatus, now: Timestamp) -> Option<String> {
+    let attempt = status.bootstrap.as_ref().filter(|b| b.phase == BootstrapPhase::Started)?;
+    (now.duration_since(attempt.started_at.0) >= JOB_TIMEOUT).then(|| {
+        format!(
+            "the kubeadm job has been running since {}, expected at most {} min: /var/lib/seedbed/jobs/{}/log in the guest shows where it hangs; correct preKubeadmCommands or postKubeadmCommands, or delete the DevMachine to start again",
+            attempt.started_at.0,
+            JOB_TIMEOUT.as_mins(),
+            attempt.token
+        )
+    })
+}
+
 fn retry_due(status: &seedbed_crds::DevMachineStatus, now: Timestamp) -> bool {
     status.bootstrap.as_ref().and_then(|b| Some((b.finished_at.as_ref()?, b.attempt))).is_none_or(
         |(at, attempt)| {
             now.duration_since(at.0) >= SignedDuration::from_secs(RETRY_DELAY.as_secs() * i64::from(attempt))
         },
     )
-}
-
-/// Checks whether the host has the capacity for the machine, besides those that are allocated and older ones
-/// that wait for their allocation.
-async fn check_capacity(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Result<(), String>> {
-    let host_info = match scope.hypervisor.host().await {
-        Ok(host_info) => host_info,
-        Err(error) => return Observed::Unknown(error.to_string()),
-    };
-    let limits = host_capacity(&host_info, &scope.host.spec);
-    let creation_order =
-        |m: &DevMachine| (m.metadata.creation_timestamp.clone(), metadata::namespace(m), metadata::name(m));
-    let own_order = creation_order(&scope.machine);
-    let (allocated, mut waiting): (Vec<_>, Vec<_>) = ctx
-        .caches
-        .machines_on_host(&scope.machine.spec.host_ref.name)
-        .filter(|m| m.metadata.uid != scope.machine.metadata.uid)
-        .partition(machine::is_allocated);
-    waiting.retain(|m| m.metadata.deletion_timestamp.is_none() && creation_order(m) < own_order);
-    waiting.sort_by_key(creation_order);
-    let requests = |machines: &[DevMachine]| -> Vec<ResourceRequest> {
-        machines.iter().map(|m| resource_request(&m.spec.machine)).collect()
-    };
-    Observed::Known(capacity::check_fit(
-        &metadata::name(&scope.host),
-        &limits,
-        &requests(&allocated),
-        &requests(&waiting),
-        resource_request(&scope.machine.spec.machine),
-    ))
 }
 
 /// Returns how many of the volumes exist.

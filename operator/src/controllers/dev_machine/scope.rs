@@ -155,7 +155,8 @@ impl MachineScope {
         let pod_cidr = self.stored.as_ref().zip(self.allocation()).and_then(|(stored, allocation)| {
             self.plan.bridge(stored.allocations.node_cidr).ok().flatten()?.pod_cidr_of(allocation.ip).ok()
         });
-        NodeSettings { labels, pod_cidr: pod_cidr.map(|c| c.to_string()) }
+        let is_control_plane = self.machine.spec.role == MachineRole::ControlPlane;
+        NodeSettings { labels, is_control_plane, pod_cidr: pod_cidr.map(|c| c.to_string()) }
     }
 }
 

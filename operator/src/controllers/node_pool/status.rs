@@ -62,13 +62,11 @@ fn summarize(desired: i32, workers: &WorkerReadiness, current: i32, plan: &PoolP
     }
     if current < total {
         let message = format!("{current} of {total} machines are up to date, {ready} of {desired} are Ready");
-        return ReadySummary::Progressing(Reason::RollingOut, message);
+        return ReadySummary::Progressing(Reason::RollingOut, workers.with_cause(message));
     }
     if total != desired || plan.has_changes() {
-        return ReadySummary::Progressing(
-            Reason::Scaling,
-            format!("{total} machines exist, spec.replicas is {desired}"),
-        );
+        let message = format!("{total} machines exist, spec.replicas is {desired}");
+        return ReadySummary::Progressing(Reason::Scaling, workers.with_cause(message));
     }
     if let Some(reason) = workers.outage(desired) {
         return ReadySummary::Degraded(reason, workers.message(desired));

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use seedbed_simulation::harness::condition;
-
 use super::*;
 
 /// Creates an environment with the host `local` and `count` others.
@@ -161,14 +159,17 @@ async fn deleted_host_is_disconnected() {
     let env = environment();
     let connections = |env: &Environment| Arc::strong_count(&env.host().simulated);
     let before = connections(&env);
-    let _operator = env.start_operator();
+    let operator = env.start_operator();
     until(&env, "Ready", async |env| {
         is_ready(env, "HypervisorHost", "local") && is_ready(env, "KubernetesRelease", VERSION)
     })
     .await;
     assert!(connections(&env) > before);
+    let has_series = || operator.metrics().contains(r#"seedbed_hypervisorhost_machines{name="local"}"#);
+    assert!(has_series());
     env.delete("HypervisorHost", "local").unwrap();
     until(&env, "disconnected", async |env| connections(env) == before).await;
+    assert!(!has_series());
 }
 
 /// Creates a cluster with a worker, deletes its host, and waits until the machines report that. Returns the host.
@@ -234,6 +235,28 @@ async fn machine_that_does_not_fit_blocks_no_other() {
     assert_eq!(reason(&env, "DevMachine", "later-cp-0", "Ready"), "InsufficientCapacity");
     env.delete("DevCluster", "first").unwrap();
     until(&env, "created", async |env| is_ready(env, "DevCluster", "later")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn control_planes_get_memory_before_workers() {
+    // Besides its reserved memory, the host has room for four machines.
+    let settings = Settings { memory_bytes: 10 << 30, ..Settings::new(VERSION) };
+    let env = Environment::new(settings, Arc::new(PassThrough));
+    let _operator = env.start_operator();
+    create_cluster(&env, 6);
+    until(&env, "Ready", async |env| is_ready(env, "DevMachine", "demo-cp-0")).await;
+    until_explained(&env, "NodePool", "demo-workers", "has 0Mi of 8.0Gi of memory left").await;
+
+    env.patch_spec("DevCluster", "demo", &json!({"controlPlane": {"replicas": 3}})).unwrap();
+    until(&env, "waiting", async |env| {
+        reason(env, "DevMachine", "demo-cp-1", "Ready") == "InsufficientCapacity"
+    })
+    .await;
+    let mut machines = env.list("DevMachine").into_iter();
+    let worker =
+        machines.find(|m| m["spec"]["role"] == "Worker" && m["status"]["providerID"].is_string()).unwrap();
+    env.delete("DevMachine", worker["metadata"]["name"].as_str().unwrap()).unwrap();
+    until(&env, "created", async |env| is_ready(env, "DevMachine", "demo-cp-1")).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,7 @@
 //! Nodes without machines.
 
+use seedbed_simulated_machines::Failure;
+
 use super::*;
 
 /// Creates a node that is not ready.
@@ -69,4 +71,42 @@ async fn nodes_of_other_machines_are_not_deleted() {
     until(&env, "deleted", async |env| !has_node(env, "ours")).await;
     sleep(Duration::from_mins(10)).await;
     assert_eq!(names_in_child(&env, "nodes"), ["demo-cp-0", "metal", "of-another-host"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn control_plane_that_registers_again_gets_its_role_back() {
+    let env = environment();
+    let _operator = env.start_operator();
+    ready_with(&env, 1).await;
+    let role = "node-role.kubernetes.io/control-plane";
+    child_api(&env).unwrap().with(|store| {
+        let nodes = store.kinds().by_plural("nodes").cloned().unwrap();
+        store
+            .merge(&nodes, "", "demo-cp-0", &json!({"metadata": {"labels": {role: null}}}), Subresource::Main)
+            .unwrap();
+    });
+    let has_role = |env: &Environment, node| {
+        get_in_child(env, "nodes", "", node).unwrap()["metadata"]["labels"][role] == ""
+    };
+    until(&env, "labeled", async |env| has_role(env, "demo-cp-0")).await;
+    assert!(!has_role(&env, "demo-workers-0"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn hanging_kubeadm_job_stalls_its_machine() {
+    let env = environment();
+    let _operator = env.start_operator();
+    env.host().machines.fail_jobs("default.demo-workers-0", 1, Failure::Hang);
+    create_cluster(&env, 1);
+    sleep(Duration::from_mins(40)).await;
+    assert_eq!(env.condition("DevMachine", "demo-workers-0", "Stalled").as_deref(), Some("False"));
+    until_explained(
+        &env,
+        "NodePool",
+        "demo-workers",
+        "DevMachine demo-workers-0: the kubeadm job has been running since",
+    )
+    .await;
+    env.delete("DevMachine", "demo-workers-0").unwrap();
+    until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
 }

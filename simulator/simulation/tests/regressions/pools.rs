@@ -1,7 +1,6 @@
 //! Scaling of node pools.
 
 use seedbed_simulated_apiserver::Propagation;
-use seedbed_simulation::harness::condition;
 
 use super::*;
 
@@ -52,11 +51,6 @@ async fn rejected_worker_is_reported() {
     .await;
 }
 
-/// Waits until the condition `Ready` contains the command that resolves the problem.
-async fn until_explained(env: &Environment, kind: &str, name: &str, command: &str) {
-    until(env, command, async |env| condition(env, kind, name, "Ready").2.contains(command)).await;
-}
-
 #[tokio::test(start_paused = true)]
 async fn finalizer_that_blocks_a_deletion_is_named() {
     let env = environment();
@@ -86,4 +80,25 @@ async fn workers_without_an_owner_are_deleted_with_their_pool() {
     env.cascade_delete("NodePool", "demo-workers", Propagation::Orphan).unwrap();
     until(&env, "deleted", async |env| env.list("NodePool").is_empty()).await;
     assert!(env.get("DevMachine", "demo-workers-0").is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn budget_that_blocks_scaling_down_is_named() {
+    let env = environment();
+    let _operator = env.start_operator();
+    ready_with(&env, 1).await;
+    let labels = json!({"app": "web"});
+    let budget = json!({"metadata": {"name": "keep-web"}, "spec": {"minAvailable": 1, "selector": {"matchLabels": labels}}});
+    create_in_child(&env, "poddisruptionbudgets", "default", budget).unwrap();
+    let pod = json!({"metadata": {"name": "web", "labels": labels}, "spec": {"nodeName": "demo-workers-0", "containers": []}});
+    create_in_child(&env, "pods", "default", pod).unwrap();
+    sleep(Duration::from_mins(1)).await;
+    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 0})).unwrap();
+    for (kind, name) in
+        [("DevMachine", "demo-workers-0"), ("NodePool", "demo-workers"), ("DevCluster", "demo")]
+    {
+        for part in ["keep-web", "the drain started at ", "kubectl --namespace default delete pod web"] {
+            until_explained(&env, kind, name, part).await;
+        }
+    }
 }

@@ -1,0 +1,54 @@
+//! Checks whether a machine fits on its host, and decides which machines get memory and disk space first.
+
+use seedbed_crds::{DevMachine, MachineRole};
+use seedbed_planner::Observed;
+use seedbed_planner::capacity::{self, ResourceRequest};
+
+use super::scope::MachineScope;
+use crate::hosts::capacity::{host_capacity, resource_request};
+use crate::kube_ext::metadata;
+use crate::reconcile::ControllerContext;
+use crate::resources::machine;
+
+/// Checks whether the host has the capacity for the machine, besides those that are allocated and those that come first.
+pub async fn check(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Result<(), String>> {
+    let host_info = match scope.hypervisor.host().await {
+        Ok(host_info) => host_info,
+        Err(error) => return Observed::Unknown(error.to_string()),
+    };
+    let (allocated, mut waiting): (Vec<_>, Vec<_>) = ctx
+        .caches
+        .machines_on_host(&scope.machine.spec.host_ref.name)
+        .filter(|m| m.metadata.uid != scope.machine.metadata.uid)
+        .partition(machine::is_allocated);
+    waiting.retain(|other| comes_first(other, &scope.machine));
+    waiting.sort_by_key(|m| (m.spec.role == MachineRole::Worker, creation_order(m)));
+    let requests = |machines: &[DevMachine]| -> Vec<ResourceRequest> {
+        machines.iter().map(|m| resource_request(&m.spec.machine)).collect()
+    };
+    Observed::Known(capacity::check_fit(
+        &metadata::name(&scope.host),
+        &host_capacity(&host_info, &scope.host.spec),
+        &requests(&allocated),
+        &requests(&waiting),
+        resource_request(&scope.machine.spec.machine),
+    ))
+}
+
+/// Returns true if `own` has to leave room for `other`. Control planes come before workers, which are useless without them.
+fn comes_first(other: &DevMachine, own: &DevMachine) -> bool {
+    if other.metadata.deletion_timestamp.is_some() || machine::is_paused(other) {
+        return false;
+    }
+    let is_older = creation_order(other) < creation_order(own);
+    match (other.spec.role, own.spec.role) {
+        (MachineRole::ControlPlane, MachineRole::Worker) => true,
+        // The worker may have passed its check before the control plane existed.
+        (MachineRole::Worker, MachineRole::ControlPlane) => is_older && !machine::lacks_capacity(other),
+        _ => is_older,
+    }
+}
+
+fn creation_order(machine: &DevMachine) -> impl Ord + use<> {
+    (machine.metadata.creation_timestamp.clone(), metadata::namespace(machine), metadata::name(machine))
+}
