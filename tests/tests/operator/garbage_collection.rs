@@ -16,6 +16,9 @@ pub fn cases() -> Vec<Case> {
 async fn namespace_is_deleted(ctx: TestContext) {
     let objects = ctx.create_namespace("team-a").await;
     objects.create(json!({"kind": "ConfigMap", "metadata": {"name": "a"}})).await.unwrap();
+    ctx.env
+        .kubectl(&["wait", "--for=create", "serviceaccount/default", "--namespace=team-a", "--timeout=2m"])
+        .unwrap();
     objects.delete("Namespace", "team-a").await;
     objects.wait_until_deleted(TIMEOUT, "Namespace", "team-a").await;
 }
