@@ -102,7 +102,9 @@ spec:
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     namespace:
-                      description: The namespace of the Helm release. If unset, it is the add-on's name.
+                      description: |-
+                        The namespace of the Helm release. If unset, it is the add-on's name. A change uninstalls the release and installs
+                        it again.
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -132,6 +134,8 @@ spec:
                       'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']
                   - message: "version needs chart: the charts that have only a name have one version"
                     rule: "!has(self.version) || has(self.chart)"
+                  - message: "version needs a chart with an oci:// URL: any other URL names one version of a chart"
+                    rule: "!has(self.version) || !has(self.chart) || self.chart.startsWith('oci://')"
                   - message: "a manifest has neither chart nor values: remove them, or remove manifest"
                     rule: "!has(self.manifest) || !has(self.chart) && !has(self.values)"
                 maxItems: 32
@@ -213,8 +217,8 @@ spec:
                         type: string
                       noProxy:
                         description: |-
-                          Hosts, domains and IP ranges that are reached without the proxy. Mirrors with IP addresses never use the
-                          proxy.
+                          Hosts, domains and IP ranges that are reached without the proxy. Mirrors with IP addresses, and the
+                          addresses and names of the cluster itself, never use the proxy.
                         items:
                           maxLength: 253
                           minLength: 1
@@ -465,6 +469,10 @@ spec:
                     must be a DNS name with a domain in lower case or an IPv4 address, without a
                     port, such as api.example.com or 192.0.2.7
                   rule: "isIP(self) ? ip(self).family() == 4 : self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*[.][a-z]([-a-z0-9]*[a-z0-9])?$')"
+                - message: >-
+                    must be an address that other machines can reach, not a loopback, link-local or
+                    multicast address
+                  rule: "!isIP(self) || ip(self).isGlobalUnicast()"
               deletionPolicy:
                 default: Delete
                 description: What happens to the machines when this object is deleted. Defaults to `Delete`.
@@ -511,7 +519,7 @@ spec:
                       type: string
                       x-kubernetes-validations:
                       - message: "belongs to Seedbed, kubeadm or the system, which would replace the file: choose another path"
-                        rule: "!self.matches('^(/dev|/proc|/sys|(/var)?/run/seedbed|/etc/seedbed|/var/lib/(containerd|etcd|seedbed))/|^/etc/kubernetes/(((super-)?admin|(bootstrap-)?kubelet|controller-manager|scheduler)[.]conf|manifests/(etcd|kube-(apiserver|controller-manager|scheduler))[.]yaml)$|^/etc/kubernetes/pki/(((front-proxy-|etcd/)?ca|apiserver(-etcd-client|-kubelet-client)?|front-proxy-client|etcd/(server|peer|healthcheck-client))[.](crt|key)|sa[.](key|pub))$|^/var/lib/kubelet/(pki/|(instance-)?config[.]yaml$|kubeadm-flags[.]env$)|/([0-9]+-)?seedbed[^/]*$')"
+                        rule: "!self.matches('^(/dev|/proc|/sys|(/var)?/run/seedbed|/etc/seedbed|/var/lib/(containerd|etcd|seedbed))/|^/etc/kubernetes/(((super-)?admin|(bootstrap-)?kubelet|controller-manager|scheduler)[.]conf|manifests/(etcd|kube-(apiserver|controller-manager|scheduler))[.]yaml)$|^/etc/kubernetes/pki/(((front-proxy-|etcd/)?ca|apiserver(-etcd-client|-kubelet-client)?|front-proxy-client|etcd/(server|peer|healthcheck-client))[.](crt|key)|sa[.](key|pub))$|^/etc/keepalived/(keepalived[.]conf|check-api-server)$|^/var/lib/kubelet/(pki/|(instance-)?config[.]yaml$|kubeadm-flags[.]env$)|/([0-9]+-)?seedbed[^/]*$')"
                     permissions:
                       description: The permissions in octal notation. Defaults to `0644`.
                       maxLength: 4

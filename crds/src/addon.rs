@@ -12,6 +12,7 @@ use crate::upgrade_checks::preserve_unknown_fields;
 #[x_kube(
     validation = ("has(self.chart) || has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']", "name must be cert-manager, kube-network-policies, local-path-provisioner, metallb, metrics-server or traefik; for another add-on, set chart or manifest"),
     validation = ("!has(self.version) || has(self.chart)", "version needs chart: the charts that have only a name have one version"),
+    validation = ("!has(self.version) || !has(self.chart) || self.chart.startsWith('oci://')", "version needs a chart with an oci:// URL: any other URL names one version of a chart"),
     validation = ("!has(self.manifest) || !has(self.chart) && !has(self.values)", "a manifest has neither chart nor values: remove them, or remove manifest")
 )]
 pub struct Addon {
@@ -36,7 +37,8 @@ pub struct Addon {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), regex(pattern = r"^[A-Za-z0-9][-A-Za-z0-9.+]*$"))]
     pub version: Option<String>,
-    /// The namespace of the Helm release. If unset, it is the add-on's name.
+    /// The namespace of the Helm release. If unset, it is the add-on's name. A change uninstalls the release and installs
+    /// it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub namespace: Option<String>,

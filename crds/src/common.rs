@@ -138,10 +138,11 @@ pub struct NodeFile {
 }
 
 /// Paths whose files the operator, kubeadm or the kernel writes. A user's file would be replaced, or kubeadm would refuse it.
-const RESERVED_PATHS: [&str; 5] = [
+const RESERVED_PATHS: [&str; 6] = [
     "^(/dev|/proc|/sys|(/var)?/run/seedbed|/etc/seedbed|/var/lib/(containerd|etcd|seedbed))/",
     "^/etc/kubernetes/(((super-)?admin|(bootstrap-)?kubelet|controller-manager|scheduler)[.]conf|manifests/(etcd|kube-(apiserver|controller-manager|scheduler))[.]yaml)$",
     "^/etc/kubernetes/pki/(((front-proxy-|etcd/)?ca|apiserver(-etcd-client|-kubelet-client)?|front-proxy-client|etcd/(server|peer|healthcheck-client))[.](crt|key)|sa[.](key|pub))$",
+    "^/etc/keepalived/(keepalived[.]conf|check-api-server)$",
     "^/var/lib/kubelet/(pki/|(instance-)?config[.]yaml$|kubeadm-flags[.]env$)",
     "/([0-9]+-)?seedbed[^/]*$",
 ];

@@ -73,8 +73,8 @@ conditions! {
     BOOTSTRAPPED = "Bootstrapped" on ["DevMachine"],
     /// The node of the machine is Ready.
     NODE_READY = "NodeReady" on ["DevMachine"],
-    /// All machines match the current template.
-    UP_TO_DATE = "UpToDate" on ["NodePool"],
+    /// All machines of the pool, or all control plane machines of the cluster, have the settings of the current spec.
+    UP_TO_DATE = "UpToDate" on ["DevCluster", "NodePool"],
 }
 
 macro_rules! reasons {
@@ -184,7 +184,7 @@ reasons! {
     /// A machine or an add-on waits until the control plane is ready for it.
     WaitingForControlPlane => "Wait for the control plane. Its DevMachine shows the progress.",
     /// kubeadm is running.
-    Bootstrapping => "Wait. The message names the step of kubeadm.",
+    Bootstrapping => "Wait. After 45 minutes, the machine is Stalled, and the message names the log of the job.",
     /// kubeadm succeeded.
     BootstrapSucceeded => "Nothing to do.",
     /// kubeadm failed and is retried.
@@ -217,6 +217,8 @@ reasons! {
     Initialized => "Nothing to do.",
     /// The API server responds, and the control plane's nodes are Ready.
     ControlPlaneAvailable => "Nothing to do.",
+    /// A control plane machine was created before a change of `containerd`, `files`, the commands or `ssh`.
+    ControlPlaneOutdated => "Nothing to do if only workers need the change. Otherwise, with at least three control planes, delete one outdated DevMachine at a time; the operator replaces it.",
     /// Some workers are not Ready.
     WorkersNotReady => "Check the DevMachines that the message names.",
     /// All workers are Ready.
@@ -227,6 +229,8 @@ reasons! {
     DNSAvailable => "Nothing to do.",
     /// Cluster DNS is not available.
     DNSUnavailable => "Check the Deployment coredns in the child cluster. It needs a node that accepts its pods.",
+    /// A patch makes kubeadm skip CoreDNS, so it is unknown whether the cluster has DNS.
+    UserManagedDNS => "Install a DNS server at the tenth address of the Service range.",
     /// The pod network, `Bridge` or `Flannel`, does not enforce network policies.
     BridgeDoesNotEnforce => "If you need network policies, add `kube-network-policies` to `spec.addons`, or create a cluster with another `cni.type`.",
     /// `NetworkPolicy` objects exist, but the pod network, `Bridge` or `Flannel`, does not enforce them.

@@ -36,8 +36,8 @@ pub struct HttpProxy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024), regex(pattern = REGISTRY_URL))]
     pub https: Option<String>,
-    /// Hosts, domains and IP ranges that are reached without the proxy. Mirrors with IP addresses never use the
-    /// proxy.
+    /// Hosts, domains and IP ranges that are reached without the proxy. Mirrors with IP addresses, and the
+    /// addresses and names of the cluster itself, never use the proxy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = 64),

@@ -332,6 +332,9 @@ fn endpoint_host(_: &mut SchemaGenerator) -> Schema {
         "x-kubernetes-validations": [{
             "rule": "isIP(self) ? ip(self).family() == 4 : self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*[.][a-z]([-a-z0-9]*[a-z0-9])?$')",
             "message": "must be a DNS name with a domain in lower case or an IPv4 address, without a port, such as api.example.com or 192.0.2.7"
+        }, {
+            "rule": "!isIP(self) || ip(self).isGlobalUnicast()",
+            "message": "must be an address that other machines can reach, not a loopback, link-local or multicast address"
         }]
     })
 }

@@ -107,8 +107,8 @@ spec:
                         type: string
                       noProxy:
                         description: |-
-                          Hosts, domains and IP ranges that are reached without the proxy. Mirrors with IP addresses never use the
-                          proxy.
+                          Hosts, domains and IP ranges that are reached without the proxy. Mirrors with IP addresses, and the
+                          addresses and names of the cluster itself, never use the proxy.
                         items:
                           maxLength: 253
                           minLength: 1

@@ -117,6 +117,11 @@ impl ClusterPlan {
         Ok(config::check_pool_patches(self.timing, &self.patches, &pool_patches(pool))?)
     }
 
+    /// Returns true if the cluster's patches keep kubeadm from installing CoreDNS.
+    pub fn skips_coredns(&self) -> bool {
+        config::skips_coredns(&self.input(Ipv4Addr::UNSPECIFIED), self.timing, &self.patches)
+    }
+
     /// Returns the input for kubeadm's documents.
     pub fn input(&self, api_server: Ipv4Addr) -> ClusterInput {
         // kubeadm adds the endpoint's host to the certificate, but the operator connects to the address.

@@ -156,6 +156,13 @@ fn clusters() -> Vec<InvalidObject> {
             &["spec.cni", "Bridge and None have no Helm chart"],
         ),
         (
+            "a version of a chart that has only one",
+            wrong(
+                json!({"addons": [{"name": "web", "chart": "https://charts.example/web-1.2.3.tgz", "version": "2.0.0"}]}),
+            ),
+            &["spec.addons[0]", "version needs a chart with an oci:// URL"],
+        ),
+        (
             "an add-on with the name of the pod network",
             wrong(json!({
                 "cni": {"type": "Cilium"},
@@ -194,6 +201,11 @@ fn clusters() -> Vec<InvalidObject> {
             "an endpoint with a port",
             wrong(json!({"controlPlaneEndpoint": "api.example.com:6443"})),
             &["spec.controlPlaneEndpoint", "api.example.com:6443", "without a port"],
+        ),
+        (
+            "an endpoint with a loopback address",
+            wrong(json!({"controlPlaneEndpoint": "127.0.0.1"})),
+            &["spec.controlPlaneEndpoint", "127.0.0.1", "other machines can reach"],
         ),
         (
             "an endpoint without a domain",
@@ -314,6 +326,11 @@ fn networks() -> Vec<InvalidObject> {
             &["spec.network.nodeCIDR", "must not overlap"],
         ),
         (
+            "a node CIDR of multicast addresses",
+            wrong(json!({"nodeCIDR": "224.0.0.0/24"})),
+            &["spec.network.nodeCIDR", "must not overlap"],
+        ),
+        (
             "a node CIDR of reserved addresses",
             wrong(json!({"nodeCIDR": "240.0.0.0/24"})),
             &["spec.network.nodeCIDR", "must not overlap"],
@@ -425,6 +442,11 @@ fn nodes() -> Vec<InvalidObject> {
             "a file that kubeadm writes",
             wrong(json!({"files": [{"path": "/etc/kubernetes/pki/ca.crt", "content": "x"}]})),
             &["spec.files[0].path", "/etc/kubernetes/pki/ca.crt", "choose another path"],
+        ),
+        (
+            "a file that configures keepalived",
+            wrong(json!({"files": [{"path": "/etc/keepalived/keepalived.conf", "content": "x"}]})),
+            &["spec.files[0].path", "choose another path"],
         ),
         (
             "two files with the same path",

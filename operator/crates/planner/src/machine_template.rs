@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use seedbed_crds::{DevClusterSpec, KubeadmDocument, MachineResources, MachineRole, NodePoolSpec};
+use seedbed_crds::{
+    DevClusterSpec, DevMachineSpec, KubeadmDocument, MachineResources, MachineRole, NodePoolSpec,
+};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
@@ -15,6 +17,23 @@ pub type FileContents = BTreeMap<(String, String), Vec<u8>>;
 pub fn control_plane_hash(cluster: &DevClusterSpec, contents: &FileContents) -> String {
     let machine = &cluster.control_plane.machine;
     hash(&Template::new(cluster, MachineRole::ControlPlane, machine, None, contents))
+}
+
+/// Returns true if a control plane machine has the cluster's current settings. Version and release do not count, because upgrades
+/// change them in place.
+pub fn has_current_settings(
+    machine: &DevMachineSpec,
+    cluster: &DevClusterSpec,
+    contents: &FileContents,
+) -> bool {
+    // The machine references its release even if the cluster did not.
+    [&machine.release_ref, &None].into_iter().any(|release| {
+        let resources = &cluster.control_plane.machine;
+        let mut template = Template::new(cluster, MachineRole::ControlPlane, resources, None, contents);
+        template.version = &machine.version;
+        template.control_plane = Some((&cluster.network, &cluster.api_server, release));
+        hash(&template) == machine.template_hash
+    })
 }
 
 /// Returns the hash of the pool's template with that version. The template contains everything that cannot

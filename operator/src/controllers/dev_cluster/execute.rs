@@ -264,6 +264,11 @@ async fn create_control_plane(
     let contents = contents.map_err(|missing| ReconcileError::step(StepKind::Render, missing))?;
     let mut labels = metadata::cluster_labels(cluster);
     labels.insert(names::ROLE_LABEL.to_owned(), names::role_label(MachineRole::ControlPlane).to_owned());
+    let mut template = cluster.spec.clone();
+    if template.version != version {
+        // `releaseRef` belongs to the version that an upgrade has yet to install.
+        (template.version, template.release_ref) = (version.to_owned(), None);
+    }
     let spec = DevMachineSpec {
         cluster_ref: LocalReference { name: metadata::name(cluster) },
         pool_ref: None,
@@ -272,7 +277,7 @@ async fn create_control_plane(
         version: version.to_owned(),
         release_ref: ctx.caches.release_ref(cluster, version),
         machine: cluster.spec.control_plane.machine.clone(),
-        template_hash: machine_template::control_plane_hash(&cluster.spec, &contents),
+        template_hash: machine_template::control_plane_hash(&template, &contents),
         power_state: DesiredPowerState::default(),
         network: NetworkConnection::default(),
     };

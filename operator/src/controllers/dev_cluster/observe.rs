@@ -51,10 +51,15 @@ pub async fn observe(
     } else {
         machines_with_keys(&scope.cluster, ctx).await?
     };
-    let template_hash = contents
-        .as_ref()
-        .ok()
-        .map(|contents| machine_template::control_plane_hash(&scope.cluster.spec, contents));
+    let is_up_to_date = |machine: &DevMachine| match &contents {
+        Ok(contents) if initialized => {
+            machine_template::has_current_settings(&machine.spec, &scope.cluster.spec, contents)
+        }
+        Ok(contents) => {
+            machine_template::control_plane_hash(&scope.cluster.spec, contents) == machine.spec.template_hash
+        }
+        Err(_) => false,
+    };
     let network_info = match &scope.host {
         None => Ok(None),
         Some((_, hypervisor)) => hypervisor.network(&scope.network()).await,
@@ -92,7 +97,7 @@ pub async fn observe(
         control_planes: control_planes
             .into_iter()
             .map(|machine| ControlPlaneMachine {
-                up_to_date: template_hash.as_ref() == Some(&machine.spec.template_hash),
+                up_to_date: is_up_to_date(machine),
                 kubeadm_started: with_keys.contains(&metadata::uid(machine)),
                 ..control_plane_machine(machine)
             })

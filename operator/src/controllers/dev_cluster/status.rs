@@ -22,7 +22,7 @@ use crate::child::nodes;
 use crate::cluster_state::access::api_server_address;
 use crate::cluster_state::pki;
 use crate::kube_ext::metadata;
-use crate::render::shared_endpoint;
+use crate::render::{ClusterPlan, shared_endpoint};
 use crate::resources::conditions::HasConditions;
 use crate::resources::worker_readiness::WorkerReadiness;
 use crate::resources::{machine, timing_profile, worker_version};
@@ -189,10 +189,11 @@ fn summary(decision: &Decision, updates: &[ConditionUpdate], initialized: bool) 
                 condition::WORKERS_READY,
                 condition::DNS_READY,
             ];
-            let missing = parts
-                .iter()
-                .filter_map(|type_| updates.iter().find(|f| f.type_ == *type_))
-                .find(|f| f.status != Status::True && f.reason != Reason::NoWorkers);
+            let missing =
+                parts.iter().filter_map(|type_| updates.iter().find(|f| f.type_ == *type_)).find(|f| {
+                    f.status != Status::True
+                        && ![Reason::NoWorkers, Reason::UserManagedDNS].contains(&f.reason)
+                });
             match missing {
                 None => ReadySummary::Ready,
                 Some(f)
@@ -382,6 +383,28 @@ fn control_plane(scope: &ClusterScope, observed: &ClusterObservation, initialize
     }
 }
 
+/// Reports control planes that lack changes of the spec. The operator does not replace them, because they hold the cluster's data.
+fn up_to_date(scope: &ClusterScope, observed: &ClusterObservation) -> ConditionUpdate {
+    let type_ = condition::UP_TO_DATE;
+    if let Err(problem) = &observed.spec {
+        return ConditionUpdate::new(type_, Status::Unknown, problem.reason, problem.message.clone());
+    }
+    let cluster = metadata::name(&scope.cluster);
+    let outdated = observed.control_planes.iter().filter(|machine| !machine.up_to_date);
+    let outdated: Vec<_> = outdated.map(|machine| names::control_plane(&cluster, machine.index)).collect();
+    if outdated.is_empty() {
+        return ConditionUpdate::new(type_, true, Reason::AsExpected, "");
+    }
+    // With a single machine, the deletion would destroy the cluster.
+    let first =
+        if observed.control_planes.len() > 1 { "" } else { "set spec.controlPlane.replicas to 3, then " };
+    let message = format!(
+        "changes of containerd, files, commands or ssh have not reached {}: {first}delete one outdated DevMachine at a time, each while the cluster is Ready",
+        outdated.join(", ")
+    );
+    ConditionUpdate::new(type_, false, Reason::ControlPlaneOutdated, message)
+}
+
 fn worker_nodes(workers: &[&DevMachine], desired: i32, pools: &[NodePool]) -> ConditionUpdate {
     let type_ = condition::WORKERS_READY;
     if pools.is_empty() {
@@ -418,6 +441,10 @@ fn dns(scope: &ClusterScope, initialized: bool) -> ConditionUpdate {
     match &scope.view.coredns {
         Observed::Unknown(why) => {
             ConditionUpdate::new(type_, Status::Unknown, Reason::ChildClusterUnreachable, why.clone())
+        }
+        Observed::Known(None) if scope.plan.as_ref().is_some_and(ClusterPlan::skips_coredns) => {
+            let message = "spec.kubeadm skips CoreDNS, and the operator does not check other DNS servers";
+            ConditionUpdate::new(type_, Status::Unknown, Reason::UserManagedDNS, message)
         }
         Observed::Known(None) => ConditionUpdate::new(
             type_,
@@ -581,7 +608,7 @@ mod tests {
     use std::sync::Arc;
 
     use k8s_openapi::api::apps::v1::Deployment;
-    use seedbed_crds::CniType;
+    use seedbed_crds::{CniType, TimingProfile};
     use seedbed_hypervisor::{Hypervisor, Unavailable};
     use seedbed_planner::cluster::{AllocationState, ControlPlaneMachine, NetworkState, SpecError, decide};
     use seedbed_planner::upgrade::Version;
@@ -660,6 +687,24 @@ mod tests {
         let input = StatusInput { scope: &scope, observed, decision: &decision, pools: &[], addons: &None };
         let status = build(&input, Timestamp::UNIX_EPOCH);
         DevCluster { status: Some(status), ..scope.cluster }
+    }
+
+    #[test]
+    fn cluster_that_skips_coredns_is_ready_without_it() {
+        for (target, patch, expected) in [
+            ("InitConfiguration", "skipPhases: [addon/coredns]", "True"),
+            ("InitConfiguration", "skipPhases: [addon]", "True"),
+            ("ClusterConfiguration", "dns: {disabled: true}", "True"),
+            ("InitConfiguration", "skipPhases: [addon/kube-proxy]", "False"),
+        ] {
+            let mut scope = scope("True", "AsExpected");
+            let settings = json!({"patches": [{"target": target, "patch": patch}]});
+            scope.cluster.spec.kubeadm = serde_json::from_value(settings).unwrap();
+            scope.plan = ClusterPlan::new(&scope.cluster, TimingProfile::Standard, &new_host().spec).ok();
+            scope.view.coredns = Observed::Known(None);
+            let cluster = reconciled(scope, &complete());
+            assert_eq!(cluster.condition(condition::READY).unwrap().status, expected, "{patch}");
+        }
     }
 
     #[test]

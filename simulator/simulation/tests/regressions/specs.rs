@@ -89,3 +89,35 @@ async fn nodes_join_through_the_name_of_the_api_server() {
     let cluster = env.get("DevCluster", "demo").unwrap();
     assert_eq!(cluster["status"]["controlPlaneEndpoint"], "api.example.com:6443");
 }
+
+#[tokio::test(start_paused = true)]
+async fn changed_secret_replaces_workers_and_reports_control_planes() {
+    let env = environment();
+    let _operator = env.start_operator();
+    env.create(json!({"kind": "Secret", "metadata": {"name": "token"}, "data": {"value": "b2xk"}})).unwrap();
+    let mut with_file = cluster("demo", "local", VERSION);
+    with_file["spec"]["files"] =
+        json!([{"path": "/etc/token", "contentFrom": {"name": "token", "key": "value"}}]);
+    env.create(with_file).unwrap();
+    env.create(pool("demo-workers", "demo", 1)).unwrap();
+    until(&env, "Ready", async |env| {
+        is_ready(env, "NodePool", "demo-workers") && is_ready(env, "DevCluster", "demo")
+    })
+    .await;
+    let up_to_date = |env: &Environment| condition(env, "DevCluster", "demo", "UpToDate");
+    assert_eq!(up_to_date(&env).0, "True");
+
+    patch(&env, "Secret", "token", &json!({"data": {"value": "bmV3"}}));
+    until(&env, "replaced", async |env| has_node(env, "demo-workers-1") && !has_node(env, "demo-workers-0"))
+        .await;
+    let (status, _, message) = up_to_date(&env);
+    assert!(
+        status == "False" && message.contains("demo-cp-0: set spec.controlPlane.replicas to 3"),
+        "{message}"
+    );
+
+    env.patch_spec("DevCluster", "demo", &json!({"controlPlane": {"replicas": 3}})).unwrap();
+    until(&env, "scaled", async |env| is_ready(env, "DevMachine", "demo-cp-2")).await;
+    env.delete("DevMachine", "demo-cp-0").unwrap();
+    until(&env, "up to date", async |env| up_to_date(env).0 == "True").await;
+}

@@ -33,7 +33,7 @@ pub fn render_init(input: &InitInput) -> Result<RenderedInit, ConfigError> {
     })
 }
 
-fn skipped_phases(documents: &[(KubeadmDocument, Value)]) -> Vec<String> {
+pub(super) fn skipped_phases(documents: &[(KubeadmDocument, Value)]) -> Vec<String> {
     documents
         .iter()
         .filter(|(kind, _)| *kind == KubeadmDocument::InitConfiguration)

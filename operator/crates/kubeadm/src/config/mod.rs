@@ -85,6 +85,15 @@ pub fn check_patches(
     Ok(())
 }
 
+/// Returns true if valid patches keep kubeadm from installing CoreDNS.
+pub fn skips_coredns(cluster: &ClusterInput, timing: TimingProfile, patches: &[KubeadmPatch]) -> bool {
+    init::documents(cluster, &placeholder_node(), None, timing, patches).is_ok_and(|documents| {
+        let mut phases = init::skipped_phases(&documents).into_iter();
+        phases.any(|phase| phase == "addon" || phase == "addon/coredns")
+            || documents.iter().any(|(_, document)| document["dns"]["disabled"] == true)
+    })
+}
+
 /// Validates a pool's patches in the same way, on top of the patches of its cluster.
 pub fn check_pool_patches(
     timing: TimingProfile,
