@@ -15,6 +15,7 @@ use crate::{
     error::Error,
     prepare,
     prepare::ProgramBuild,
+    privileges::user_path,
     progress::{self, Key},
     sample,
 };
@@ -124,8 +125,7 @@ fn print_next_steps(seed: &LocalCluster, command: &str, console: &mut Console) {
 }
 
 fn is_on_path(program: &str) -> bool {
-    let path = env::var_os("SEEDBED_USER_PATH").or_else(|| env::var_os("PATH")).unwrap_or_default();
-    env::split_paths(&path).any(|dir| dir.join(program).is_file())
+    env::split_paths(&user_path()).any(|dir| dir.join(program).is_file())
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, Error> {
