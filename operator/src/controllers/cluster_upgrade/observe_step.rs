@@ -36,10 +36,9 @@ pub async fn observe(
 ) -> (UpgradeObservation, Vec<MachineTarget>) {
     let ctx = &*reconciler.ctx;
     let spec = &scope.upgrade.spec;
-    let paused = scope.cluster.spec.paused;
     let mut observed = UpgradeObservation {
-        paused,
-        uninterrupted_since: reconciler.interruptions.observe(&scope.entry.uid, paused, &*ctx.clock),
+        paused: scope.cluster.spec.paused,
+        uninterrupted_since: ctx.clock.now(),
         cancel: cancel(scope, ctx),
         missing_approval: missing_approval(&scope.upgrade, &scope.cluster),
         restore_on_failure: spec.on_failure_after_commit == OnFailureAfterCommit::RestoreSnapshot
@@ -52,13 +51,29 @@ pub async fn observe(
         monitored: SoakObservation::unknown("not observed"),
         pending_addon: Observed::Known(None),
     };
-    let mut targets = Vec::new();
-    let Some(step) = upgrade_state.current().and_then(|index| upgrade_state.steps.get(index)) else {
-        return (observed, targets);
+    let step = upgrade_state.current().and_then(|index| upgrade_state.steps.get(index));
+    let targets = match step {
+        Some(step) if matches!(step.state, UpgradeStepState::Running | UpgradeStepState::RollingBack) => {
+            observe_running(scope, upgrade_state, step, &mut observed, reconciler).await
+        }
+        _ => Vec::new(),
     };
-    if !matches!(step.state, UpgradeStepState::Running | UpgradeStepState::RollingBack) {
-        return (observed, targets);
-    }
+    // This comes last, because the computer can also fall asleep during the observation.
+    observed.uninterrupted_since =
+        reconciler.interruptions.observe(&scope.entry.uid, observed.paused, &*ctx.clock);
+    (observed, targets)
+}
+
+/// Adds what the running step needs to the observation, and returns the machines that it refers to.
+async fn observe_running(
+    scope: &UpgradeScope,
+    upgrade_state: &UpgradeState,
+    step: &UpgradeStep,
+    observed: &mut UpgradeObservation,
+    reconciler: &Reconciler,
+) -> Vec<MachineTarget> {
+    let ctx = &*reconciler.ctx;
+    let mut targets = Vec::new();
     match step.phase {
         UpgradePhase::Preflight => {}
         UpgradePhase::Soak | UpgradePhase::Verify if !is_rolling_back(step) && !scope.child.has_synced() => {}
@@ -94,7 +109,7 @@ pub async fn observe(
             pending_update(&jobs, scope.to.minor).map(str::to_owned)
         });
     }
-    (observed, targets)
+    targets
 }
 
 fn is_rolling_back(step: &UpgradeStep) -> bool {
