@@ -72,3 +72,5 @@ tests:
           - {labels: '{name="broken", type="ControlPlaneReady"}', value: 1}
           - {labels: '{name="paused", type="ControlPlaneReady"}', value: 1}
           - {labels: '{name="failed", type="VersionDrift"}', value: 1}
+          - {labels: '{name="rehearsal", type="AddonsReady"}', value: 1}
+          - {labels: '{name="chart", type="AddonsReady"}', value: 1}
