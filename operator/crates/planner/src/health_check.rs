@@ -89,7 +89,8 @@ fn can_drop_lost_member(machines: &[CheckedMachine]) -> bool {
 /// Returns true if etcd has a quorum without the machines that are not Ready, and no control plane is being replaced.
 fn keeps_quorum(machines: &[CheckedMachine]) -> bool {
     let control_planes = || machines.iter().filter(|machine| machine.control_plane);
-    let ready = control_planes().filter(|machine| machine.ready).count();
+    // The status of a machine can be older than its node. An unhealthy machine must not count for its own replacement.
+    let ready = control_planes().filter(|machine| machine.ready && machine.not_ready_for.is_none()).count();
     ready * 2 > control_planes().count() && !control_planes().any(|machine| machine.deleting)
 }
 
@@ -101,16 +102,17 @@ mod tests {
     use super::*;
 
     /// Returns one machine for each character. Upper case belongs to the control plane: `r` is Ready, `n` has not been Ready
-    /// for ten minutes and `s` for one, `h` was halted, `x` is lost, and `d` is being deleted.
+    /// for ten minutes and `s` for one, `h` was halted, `x` is lost, and `d` is being deleted. `o` is like `n`, but its
+    /// outdated status says Ready.
     fn machines(states: &str) -> Vec<CheckedMachine> {
         let machine = |(index, state): (usize, char)| CheckedMachine {
             name: format!("m{index}"),
             control_plane: state.is_uppercase(),
-            ready: state.eq_ignore_ascii_case(&'r'),
+            ready: matches!(state.to_ascii_lowercase(), 'r' | 'o'),
             deleting: state.eq_ignore_ascii_case(&'d'),
             lost: state.eq_ignore_ascii_case(&'x'),
             not_ready_for: match state.to_ascii_lowercase() {
-                'n' | 'd' => Some(SignedDuration::from_mins(10)),
+                'n' | 'd' | 'o' => Some(SignedDuration::from_mins(10)),
                 's' => Some(SignedDuration::from_mins(1)),
                 _ => None,
             },
@@ -139,7 +141,9 @@ mod tests {
 
     #[rstest]
     #[case::only_control_plane("Nr")]
+    #[case::only_control_plane_with_outdated_status("Or")]
     #[case::without_quorum("NHR")]
+    #[case::without_quorum_with_outdated_status("OHR")]
     #[case::second_replacement("RNDRR")]
     fn control_plane_that_etcd_needs_is_kept(#[case] states: &str) {
         let Verdict::Blocked(why) = check_with(states, IntOrPercent::Int(1)) else { panic!("{states}") };
