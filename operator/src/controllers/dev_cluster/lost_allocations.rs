@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use seedbed_crds::{DevCluster, DevMachine};
+use seedbed_crds::{DesiredPowerState, DevCluster, DevMachine};
 use seedbed_hypervisor::{Hypervisor, NetworkInfo, PowerState};
 use seedbed_planner::allocation::{self, Allocations};
 use seedbed_planner::names;
@@ -45,7 +45,9 @@ pub async fn restore(scope: &ClusterScope, ctx: &ControllerContext) -> Result<()
         .map_err(|message| ReconcileError::step(StepKind::Allocations, message))?;
     match &stored {
         None => {
-            if let Some(initialized) = ask_guest(cluster, &machines, hypervisor, ctx).await? {
+            if let Some(initialized) =
+                ask_guest(cluster, &machines, network.as_ref(), hypervisor, ctx).await?
+            {
                 restored.initialized = initialized;
             }
             ctx.cluster_state.create_allocations(cluster, &restored).await
@@ -58,10 +60,12 @@ pub async fn restore(scope: &ClusterScope, ctx: &ControllerContext) -> Result<()
 }
 
 /// Returns whether kubeadm succeeded in the only control plane, if no status says so: a status without that record can be
-/// new, or written after the old one was lost. Returns none if the objects show it, or if the machine is switched off.
+/// new, or written after the old one was lost. Returns none if the objects show it, or if the machine is off and stays off.
+/// Fails while it is about to start.
 async fn ask_guest(
     cluster: &DevCluster,
     machines: &[DevMachine],
+    network: Option<&NetworkInfo>,
     hypervisor: &Arc<dyn Hypervisor>,
     ctx: &ControllerContext,
 ) -> Result<Option<bool>, ReconcileError> {
@@ -71,8 +75,13 @@ async fn ask_guest(
         return Ok(None);
     }
     let (domain, owner, guest) = guest_of(only, cluster, hypervisor.clone(), &ctx.clock);
-    let running = hypervisor.domain(&domain).await?.filter(|domain| domain.power == PowerState::Running);
-    if !running.and_then(|domain| domain.owner).is_some_and(|found| found.same_machine(&owner)) {
+    // The cluster starts its network only after it has its allocations.
+    let starts = network.is_some_and(|network| network.active)
+        && only.spec.power_state == DesiredPowerState::Running
+        && only.metadata.deletion_timestamp.is_none();
+    let found =
+        hypervisor.domain(&domain).await?.filter(|domain| starts || domain.power == PowerState::Running);
+    if !found.and_then(|domain| domain.owner).is_some_and(|found| found.same_machine(&owner)) {
         return Ok(None);
     }
     let mut attempt = 0;
