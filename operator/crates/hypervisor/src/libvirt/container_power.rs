@@ -12,36 +12,38 @@ use super::errors::{ErrorKind, classify};
 use super::session::Session;
 use crate::{HypervisorError, PowerState};
 
-/// How long libvirt may take to notice that a machine's process 1 has started or ended.
-const INIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often a machine is started until libvirt has the PID of process 1.
-const START_ATTEMPTS: usize = 2;
+/// How many seconds each start of a machine waits for the PID of process 1. The first waits are short, because a
+/// lost report never arrives. The later ones grow, because a slow host reports late.
+const START_WAITS: [u64; 5] = [2, 2, 4, 8, 16];
+/// How long libvirt may take to notice that a machine's process 1 has ended.
+const INIT_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long libvirt may take to notice that a machine was powered off.
 const POWER_OFF_TIMEOUT: Duration = Duration::from_mins(1);
 
 impl Session {
     /// Starts a machine that is off, and waits until libvirt has the PID of its process 1.
     ///
-    /// `libvirt_lxc` reports the PID only once, and a busy libvirtd drops the report if it arrives before the
-    /// handler is registered (`virLXCMonitorNew` in libvirt 11.3). Such a machine runs, but libvirt can
-    /// neither shut it down nor connect a network card. Only another start helps.
+    /// `libvirt_lxc` reports the PID only once, and libvirtd drops the report if it arrives before the handler is
+    /// registered (`virLXCMonitorNew` in libvirt 11.3). This also happens on an idle host. Such a machine runs,
+    /// but libvirt can neither shut it down nor connect a network card. Only another start helps.
     pub(super) fn start_container(&self, name: &str, domain: &Domain) -> Result<(), HypervisorError> {
         self.check_container_root(name, domain)?;
-        for _ in 0..START_ATTEMPTS {
+        for wait in START_WAITS.map(Duration::from_secs) {
             // libvirt can assign the same loop device to two containers that start at the same time, and one
             // of them fails.
             let alone = self.container_start.lock().unwrap_or_else(PoisonError::into_inner);
             let started = domain.create();
             drop(alone);
             self.ok_if(started, || Ok(self.power(domain)? == PowerState::Running))?;
-            if self.wait_while_running(domain, || has_init(domain))? {
+            if self.wait_while_running(domain, wait, || has_init(domain))? {
                 return Ok(());
             }
             tracing::warn!(domain = name, "libvirt missed the PID of process 1; powering the machine off");
             self.cut_power(domain)?;
         }
         Err(self.operation_failed(format!(
-            "libvirt did not learn the PID of process 1 of domain {name} in {START_ATTEMPTS} starts; check the load of the host and the log of libvirtd"
+            "libvirt did not learn the PID of process 1 of domain {name} in {} starts; check the load of the host and the log of libvirtd",
+            START_WAITS.len()
         )))
     }
 
@@ -49,9 +51,10 @@ impl Session {
     fn wait_while_running(
         &self,
         domain: &Domain,
+        timeout: Duration,
         condition: impl Fn() -> bool,
     ) -> Result<bool, HypervisorError> {
-        let deadline = Instant::now() + INIT_TIMEOUT;
+        let deadline = Instant::now() + timeout;
         while !condition() && self.power(domain)? == PowerState::Running {
             if Instant::now() >= deadline {
                 return Ok(false);
@@ -74,7 +77,7 @@ impl Session {
         }
         // `destroy` kills the parent of process 1. That would leave a zombie, which the next start could mistake
         // for the new process 1.
-        self.wait_while_running(domain, || !has_init(domain))?;
+        self.wait_while_running(domain, INIT_EXIT_TIMEOUT, || !has_init(domain))?;
         loop {
             let destroyed = domain.destroy();
             if self.power(domain)? == PowerState::Off {
