@@ -75,13 +75,17 @@ async fn ask_guest(
         return Ok(None);
     }
     let (domain, owner, guest) = guest_of(only, cluster, hypervisor.clone(), &ctx.clock);
+    let found = hypervisor.domain(&domain).await?;
+    let Some(found) = found.filter(|found| found.owner.as_ref().is_some_and(|o| o.same_machine(&owner)))
+    else {
+        // The machine gets its domain only after it has its allocation, so there is no guest to wait for.
+        return Ok(Some(false));
+    };
     // The cluster starts its network only after it has its allocations.
     let starts = network.is_some_and(|network| network.active)
         && only.spec.power_state == DesiredPowerState::Running
         && only.metadata.deletion_timestamp.is_none();
-    let found =
-        hypervisor.domain(&domain).await?.filter(|domain| starts || domain.power == PowerState::Running);
-    if !found.and_then(|domain| domain.owner).is_some_and(|found| found.same_machine(&owner)) {
+    if !starts && found.power != PowerState::Running {
         return Ok(None);
     }
     let mut attempt = 0;

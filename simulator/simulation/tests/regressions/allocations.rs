@@ -97,21 +97,30 @@ async fn paused_cluster_keeps_its_data_without_allocations_and_statuses() {
     assert_eq!(uid(), before);
 }
 
-/// Without a status, the operator took the cluster for initialized, and its first control plane waited for a cluster to join.
-#[tokio::test(start_paused = true)]
-async fn new_cluster_initializes_if_its_machine_is_off_while_allocations_are_restored() {
-    let starts = |call: &Call| call.verb == "start_domain";
-    let faults = CallFaults::of(starts, |before| match before {
+/// Deletes the allocations and the status of a new cluster while the operator waits for this call of libvirt. Without a
+/// status, the operator took the cluster for initialized, and its first control plane waited for a cluster to join.
+async fn initializes_after_losing_allocations_during(matches: fn(&Call) -> bool) {
+    let faults = CallFaults::of(matches, |before| match before {
         0..6 => CallOutcome::Hangs,
         _ => CallOutcome::Executed,
     });
     let env = Environment::new(Settings::new(VERSION), faults.clone());
     let operator = env.start_operator();
     env.create(cluster("demo", "local", VERSION)).unwrap();
-    until(&env, "the machine is defined", async |_| faults.count() > 0).await;
+    until(&env, "the call hangs", async |_| faults.count() > 0).await;
     operator.kill();
     env.delete("ConfigMap", CONFIG_MAP).unwrap();
     env.clear_status("DevCluster", "demo").unwrap();
     let _operator = env.start_operator();
     until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_cluster_initializes_if_its_machine_is_off_while_allocations_are_restored() {
+    initializes_after_losing_allocations_during(|call| call.verb == "start_domain").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_cluster_initializes_if_its_machine_has_no_domain_while_allocations_are_restored() {
+    initializes_after_losing_allocations_during(|call| call.verb == "define_domain").await;
 }
