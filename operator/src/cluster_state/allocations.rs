@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use ipnet::Ipv4Net;
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams, Preconditions};
+use kube::api::{ListParams, ObjectMeta, PostParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use seedbed_crds::DevCluster;
 use seedbed_hypervisor::Reservation;
@@ -140,15 +140,9 @@ pub async fn delete_if_unchanged(
     cluster: &DevCluster,
     stored: &StoredAllocations,
 ) -> Result<(), ReconcileError> {
-    let params = DeleteParams::default().preconditions(Preconditions {
-        uid: stored.object.uid(),
-        resource_version: stored.object.resource_version(),
-    });
-    match api(client, cluster).delete(&name(cluster), &params).await {
-        Ok(_) => Ok(()),
-        Err(error) if status_code(&error) == Some(404) => Ok(()),
-        Err(error) => Err(ReconcileError::api(operation(cluster, "delete"), error)),
-    }
+    delete::delete_if_unchanged(&api(client, cluster), &name(cluster), stored.object.resource_version())
+        .await
+        .map_err(|error| ReconcileError::api(operation(cluster, "delete"), error))
 }
 
 /// Returns the DHCP reservations of all machines.

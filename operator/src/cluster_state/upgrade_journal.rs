@@ -7,13 +7,12 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{DeleteParams, ObjectMeta, PostParams, Preconditions};
+use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
 use seedbed_crds::{ClusterUpgrade, DevCluster};
 
 use crate::error::{ReconcileError, StepKind};
-use crate::kube_ext::metadata;
-use crate::kube_ext::response::status_code;
+use crate::kube_ext::{delete, metadata};
 use crate::resources::upgrade::JournalEntry;
 
 /// Key of the entry in the `ConfigMap`.
@@ -117,15 +116,9 @@ pub async fn release(client: &Client, upgrade: &ClusterUpgrade) -> Result<(), Re
     if entry.uid != metadata::uid(upgrade) {
         return Ok(());
     }
-    let params = DeleteParams {
-        preconditions: Some(Preconditions { resource_version: version, uid: None }),
-        ..DeleteParams::default()
-    };
-    match api(client, upgrade).delete(&name(upgrade), &params).await {
-        Ok(_) => Ok(()),
-        Err(error) if status_code(&error) == Some(404) => Ok(()),
-        Err(error) => Err(ReconcileError::api(operation(upgrade, "delete"), error)),
-    }
+    delete::delete_if_unchanged(&api(client, upgrade), &name(upgrade), version)
+        .await
+        .map_err(|error| ReconcileError::api(operation(upgrade, "delete"), error))
 }
 
 fn object(

@@ -1,4 +1,4 @@
-//! Deletes an object by name and UID.
+//! Deletes an object by name, and by UID or resource version.
 
 use std::fmt::Debug;
 
@@ -28,5 +28,23 @@ where
             if exists { Err(error) } else { Ok(()) }
         }
         Err(error) => Err(error),
+    }
+}
+
+/// Requests the deletion of the object with this name and resource version. Fails with status 409 if it has
+/// another version. It is no error if no object has the name.
+pub async fn delete_if_unchanged<K>(
+    api: &Api<K>,
+    name: &str,
+    version: Option<String>,
+) -> Result<(), kube::Error>
+where
+    K: Clone + DeserializeOwned + Debug,
+{
+    let params =
+        DeleteParams::default().preconditions(Preconditions { uid: None, resource_version: version });
+    match api.delete(name, &params).await {
+        Err(error) if status_code(&error) != Some(404) => Err(error),
+        _ => Ok(()),
     }
 }

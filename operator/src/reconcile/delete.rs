@@ -21,3 +21,17 @@ where
         .await
         .map_err(|error| ReconcileError::api(format!("{}: delete", describe(object)), error))
 }
+
+/// Requests the deletion of this object, and fails with a conflict if it has changed since it was read.
+///
+/// The API server can execute a request long after its timeout. Use this function if the object's state is the
+/// reason for the deletion, because that reason may be gone by then.
+pub async fn delete_if_unchanged<K>(client: &Client, object: &K) -> Result<(), ReconcileError>
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug,
+{
+    let api = Api::<K>::namespaced(client.clone(), &metadata::namespace(object));
+    delete::delete_if_unchanged(&api, &object.name_any(), object.resource_version())
+        .await
+        .map_err(|error| ReconcileError::api(format!("{}: delete", describe(object)), error))
+}

@@ -404,3 +404,7 @@ async fn join_token_is_deleted_after_a_conflict() {
     sleep(Duration::from_mins(1)).await;
     assert_eq!(names_in_child(&env, "secrets"), Vec::<String>::new());
 }
+
+fn deletes_machine(call: &Call) -> bool {
+    call.verb == "DELETE" && call.boundary == Boundary::SeedApi && call.object.contains("/devmachines/")
+}

@@ -22,7 +22,7 @@ use super::{addons, etcd_recovery, health_check, lost_allocations, observe, orph
 use crate::cluster_state::{allocations, secrets, upgrade_journal};
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
-use crate::reconcile::delete::delete;
+use crate::reconcile::delete::{delete, delete_if_unchanged};
 use crate::reconcile::{ControllerContext, file_contents, finalizer};
 use crate::resources::{machine, worker_version};
 
@@ -54,7 +54,7 @@ pub async fn execute(
             etcd_recovery::execute(recovery, scope, ctx).await
         }
         Effect::ReplaceUnhealthyMachine => health_check::replace(scope, ctx).await,
-        Effect::ReplaceControlPlane => delete_machines(&scope.control_planes(), ctx).await,
+        Effect::ReplaceControlPlane => delete_control_planes(&scope.control_planes(), ctx).await,
         Effect::DeleteOrphanedNodes => orphaned_nodes::delete(scope, ctx).await,
         Effect::PersistInitialized => persist_initialized(scope, ctx).await,
         Effect::WriteKubeconfig => ctx.cluster_state.write_kubeconfig(cluster, scope.stored.as_ref()).await,
@@ -65,9 +65,10 @@ pub async fn execute(
         }
         Effect::DeleteUpgrades => upgrades::delete(scope, ctx).await,
         Effect::DeleteMachines => {
-            let machines: Vec<&DevMachine> =
-                scope.machines.iter().filter(|m| m.metadata.deletion_timestamp.is_none()).collect();
-            delete_machines(&machines, ctx).await
+            for machine in scope.machines.iter().filter(|m| m.metadata.deletion_timestamp.is_none()) {
+                delete(&ctx.client, machine).await?;
+            }
+            Ok(())
         }
         Effect::DeleteNetwork => match &scope.host {
             Some((_, hypervisor)) => Ok(hypervisor.delete_network(&scope.network(), &scope.owner()).await?),
@@ -245,7 +246,7 @@ async fn scale_control_plane(scope: &ClusterScope, ctx: &ControllerContext) -> R
         }
         Some(Change::Delete(index)) => {
             let surplus = control_planes.into_iter().find(|m| machine::control_plane_index(m) == Some(index));
-            delete_machines(surplus.as_slice(), ctx).await
+            delete_control_planes(surplus.as_slice(), ctx).await
         }
         None => Ok(()),
     }
@@ -298,9 +299,14 @@ async fn create_control_plane(
     }
 }
 
-async fn delete_machines(machines: &[&DevMachine], ctx: &ControllerContext) -> Result<(), ReconcileError> {
+/// Deletes control plane machines of a cluster that stays. A machine that has changed since the decision stays, too: it may
+/// have initialized the cluster, or be the last member of etcd.
+async fn delete_control_planes(
+    machines: &[&DevMachine],
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
     for machine in machines {
-        delete(&ctx.client, *machine).await?;
+        delete_if_unchanged(&ctx.client, *machine).await?;
     }
     Ok(())
 }

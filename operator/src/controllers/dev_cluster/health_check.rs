@@ -17,7 +17,7 @@ use crate::error::ReconcileError;
 use crate::kube_ext::events::EventType;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
-use crate::reconcile::delete::delete;
+use crate::reconcile::delete::delete_if_unchanged;
 use crate::resources::conditions::HasConditions;
 use crate::resources::machine;
 
@@ -49,7 +49,7 @@ pub async fn replace(scope: &ClusterScope, ctx: &ControllerContext) -> Result<()
     } else {
         "its node has not been Ready for too long"
     };
-    delete(&ctx.client, machine).await?;
+    delete_if_unchanged(&ctx.client, machine).await?;
     let message = format!("replacing machine {name}, because {cause}");
     ctx.events.publish(&scope.cluster, EventType::Warning, "MachineUnhealthy", "Replace", message).await;
     Ok(())

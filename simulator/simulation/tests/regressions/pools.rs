@@ -6,14 +6,11 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn pending_deletion_counts_when_scaling_down() {
-    let deletions = |call: &Call| {
-        call.verb == "DELETE" && call.boundary == Boundary::SeedApi && call.object.contains("/devmachines/")
-    };
     let first_is_late = |before: u64| match before {
         0 => CallOutcome::ExecutedLate(Duration::from_mins(2)),
         _ => CallOutcome::Executed,
     };
-    let faults = CallFaults::later(deletions, first_is_late);
+    let faults = CallFaults::later(deletes_machine, first_is_late);
     let env = Environment::new(Settings::new(VERSION), faults.clone());
     let _operator = env.start_operator();
     ready_with(&env, 3).await;

@@ -7,8 +7,7 @@ use super::*;
 
 /// Makes the first deletion of a machine hang without being executed.
 fn deletion_hangs() -> Arc<CallFaults> {
-    let deletions = |call: &Call| call.verb == "DELETE" && call.object.contains("/devmachines/");
-    CallFaults::of(deletions, |before| match before {
+    CallFaults::of(deletes_machine, |before| match before {
         0 => CallOutcome::Hangs,
         _ => CallOutcome::Executed,
     })
@@ -120,4 +119,22 @@ async fn changed_secret_replaces_workers_and_reports_control_planes() {
     until(&env, "scaled", async |env| is_ready(env, "DevMachine", "demo-cp-2")).await;
     env.delete("DevMachine", "demo-cp-0").unwrap();
     until(&env, "up to date", async |env| up_to_date(env).0 == "True").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_replacement_spares_a_control_plane_that_has_initialized_the_cluster() {
+    let faults = CallFaults::of(deletes_machine, |_| CallOutcome::ExecutedLate(Duration::from_mins(20)));
+    let env = Environment::new(Settings::new(VERSION), faults.clone());
+    env.create(seedbed_simulation::objects::release("v1.36.0")).unwrap();
+    let _operator = env.start_operator();
+    env.create(cluster("demo", "local", VERSION)).unwrap();
+    let uid = || env.get("DevMachine", "demo-cp-0").map(|machine| machine["metadata"]["uid"].clone());
+    until(&env, "created", async |_| uid().is_some()).await;
+    let before = uid();
+    env.patch_spec("DevCluster", "demo", &json!({"version": "v1.36.0"})).unwrap();
+    until(&env, "the deletion hangs", async |_| faults.count() > 0).await;
+    env.patch_spec("DevCluster", "demo", &json!({"version": VERSION})).unwrap();
+    until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
+    sleep(Duration::from_mins(30)).await;
+    assert_eq!(uid(), before);
 }

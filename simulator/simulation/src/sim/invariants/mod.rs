@@ -42,8 +42,6 @@ struct State {
     initialized: BTreeSet<String>,
     /// When a user last changed the spec of an object or deleted it, by UID.
     changed: BTreeMap<String, Duration>,
-    /// When a user last changed version or control plane of a cluster that was not initialized, by UID.
-    control_plane_changed: BTreeMap<String, Duration>,
     /// Earlier values of `spec.controlPlane.replicas` and until when they applied, by UID.
     earlier_replicas: BTreeMap<String, Vec<(u64, Duration)>>,
     /// UID of the cluster for each machine that ever existed, by the machine's UID.
@@ -460,17 +458,8 @@ impl State {
         let id = uid(object).to_owned();
         match kind {
             "DevCluster" => {
-                let differs = |before: &Value| {
-                    ["version", "controlPlane"]
-                        .iter()
-                        .any(|field| before["spec"][field] != object["spec"][field])
-                };
-                if before.is_some_and(differs) && !self.initialized.contains(&id) {
-                    self.control_plane_changed.insert(id.clone(), now);
-                }
-                if let Some(replicas) =
-                    before.filter(|before| differs(before)).and_then(control_plane_replicas)
-                {
+                let replicas = before.and_then(control_plane_replicas);
+                if let Some(replicas) = replicas.filter(|n| Some(*n) != control_plane_replicas(object)) {
                     self.earlier_replicas.entry(id.clone()).or_default().push((replicas, now));
                 }
                 if is_initialized(object) {
@@ -681,8 +670,6 @@ fn deletion_violation(
         return None;
     }
     if path(machine, &["spec", "role"]) == Some("ControlPlane") {
-        // A change before the initialization asks for another control plane, and its deletion can arrive afterwards.
-        let is_requested = is_recent(state.control_plane_changed.get(uid(cluster)));
         let is_another = |other: &&Value| {
             path(other, &["spec", "role"]) == Some("ControlPlane")
                 && owner(other, "DevCluster").as_deref() == Some(uid(cluster))
@@ -695,9 +682,9 @@ fn deletion_violation(
         let recent = earlier.filter(|(_, until)| is_recent(Some(until))).map(|(replicas, _)| *replicas);
         let is_surplus = others > 0 && Some(others) >= recent.chain(control_plane_replicas(cluster)).min();
         let is_replaced = is_unhealthy && others > 1;
-        return (state.initialized.contains(uid(cluster)) && !is_requested && !is_surplus && !is_replaced).then(|| {
+        return (state.initialized.contains(uid(cluster)) && !is_surplus && !is_replaced).then(|| {
             format!(
-                "deletes the control plane of an initialized cluster: found {name} and {others} others, which are not more than spec.controlPlane.replicas, and no change of the spec shortly before the initialization"
+                "deletes the control plane of an initialized cluster: found {name} and {others} others, which are not more than spec.controlPlane.replicas"
             )
         });
     }
