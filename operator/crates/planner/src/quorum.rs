@@ -72,9 +72,12 @@ pub fn loss(members: &[Member]) -> Option<Wait> {
         return None;
     }
     let voters: Vec<_> = members.iter().filter(|member| member.joined || member.status.is_some()).collect();
-    let lost = voters.iter().filter(|member| member.state == MachineState::Lost).count();
-    if lost > 0 && lost == voters.len() {
-        let names: Vec<_> = voters.iter().map(|member| member.name.as_str()).collect();
+    let is_lost = |member: &Member| member.state == MachineState::Lost;
+    let names: Vec<_> =
+        voters.iter().filter(|member| is_lost(member)).map(|member| member.name.as_str()).collect();
+    let lost = names.len();
+    // A machine that is deleted before it has joined never becomes a control plane, even if its member still responds.
+    if lost > 0 && voters.iter().all(|member| is_lost(member) || (member.deleting && !member.joined)) {
         let message = format!(
             "the host no longer has the disk of {}, which held the cluster's data: restore the volume, or delete the DevCluster and create it again",
             names.join(", ")
@@ -162,6 +165,15 @@ pub(crate) mod tests {
     #[case::all_data_is_lost("xj", Some((Reason::MachineLost, true)))]
     fn loss_needs_proof(#[case] states: &str, #[case] expected: Option<(Reason, bool)>) {
         assert_eq!(loss(&members(states)).map(|wait| (wait.reason, wait.stalled)), expected);
+    }
+
+    #[test]
+    fn machine_that_is_deleted_before_it_joined_is_no_survivor() {
+        let mut members = members("x1");
+        (members[1].joined, members[1].deleting) = (false, true);
+        let loss = loss(&members).unwrap();
+        assert_eq!(loss.reason, Reason::MachineLost);
+        assert!(loss.message.contains("the disk of cp-0, which"), "{}", loss.message);
     }
 
     #[test]
