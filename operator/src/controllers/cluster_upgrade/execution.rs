@@ -145,6 +145,10 @@ async fn abandon(
         finish(&upgrade, ctx).await?;
         return Ok(Action::requeue(Duration::ZERO));
     }
+    // A delayed request can create the journal again, which would lock the next cluster of this name.
+    if upgrade_journal::is_held_by(&ctx.client, &upgrade).await? {
+        release_lock(&upgrade, ctx).await?;
+    }
     let message = format!(
         "DevCluster {} was deleted during the upgrade: delete this ClusterUpgrade too",
         upgrade.spec.cluster_ref.name

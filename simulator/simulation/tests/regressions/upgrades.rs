@@ -148,3 +148,25 @@ async fn no_job_starts_in_a_deleted_control_plane() {
     assert!(env.get("DevMachine", "demo-cp-0").is_some(), "the machine was deleted");
     assert_eq!(env.host().machines.started_jobs(), jobs, "{}", env.describe_conditions());
 }
+
+#[tokio::test(start_paused = true)]
+async fn late_journal_of_a_deleted_cluster_is_deleted() {
+    let env = environment();
+    let _operator = env.start_operator();
+    env.create(release(NEXT_VERSION)).unwrap();
+    ready_with(&env, 1).await;
+    env.create(cluster_upgrade("next", "demo", NEXT_VERSION)).unwrap();
+    let journal = || env.get("ConfigMap", "demo-upgrade");
+    until(&env, "started", async |env| {
+        env.get("ClusterUpgrade", "next").unwrap()["status"]["transitions"].as_u64() > Some(1)
+    })
+    .await;
+    let late = without_server_fields(journal().unwrap());
+    env.delete("DevCluster", "demo").unwrap();
+    until(&env, "abandoned", async |env| {
+        reason(env, "ClusterUpgrade", "next", "Stalled") == "ClusterNotFound"
+    })
+    .await;
+    env.create(late).unwrap();
+    until(&env, "the journal is deleted", async |_| journal().is_none()).await;
+}
