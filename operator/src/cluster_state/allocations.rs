@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use ipnet::Ipv4Net;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{ListParams, ObjectMeta, PostParams};
-use kube::{Api, Client, Resource, ResourceExt};
+use kube::{Api, Client, Resource};
 use seedbed_crds::DevCluster;
 use seedbed_hypervisor::Reservation;
 use seedbed_mutations::mutation;
@@ -140,7 +140,7 @@ pub async fn delete_if_unchanged(
     cluster: &DevCluster,
     stored: &StoredAllocations,
 ) -> Result<(), ReconcileError> {
-    delete::delete_if_unchanged(&api(client, cluster), &name(cluster), stored.object.resource_version())
+    delete::delete_if_unchanged(&api(client, cluster), &name(cluster), delete::preconditions(&stored.object))
         .await
         .map_err(|error| ReconcileError::api(operation(cluster, "delete"), error))
 }

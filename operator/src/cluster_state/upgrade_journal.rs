@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{ObjectMeta, PostParams};
+use kube::api::{ObjectMeta, PostParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use seedbed_crds::{ClusterUpgrade, DevCluster};
 
@@ -116,7 +116,8 @@ pub async fn release(client: &Client, upgrade: &ClusterUpgrade) -> Result<(), Re
     if entry.uid != metadata::uid(upgrade) {
         return Ok(());
     }
-    delete::delete_if_unchanged(&api(client, upgrade), &name(upgrade), version)
+    let preconditions = Preconditions { uid: None, resource_version: version };
+    delete::delete_if_unchanged(&api(client, upgrade), &name(upgrade), preconditions)
         .await
         .map_err(|error| ReconcileError::api(operation(upgrade, "delete"), error))
 }

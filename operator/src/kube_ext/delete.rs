@@ -2,8 +2,8 @@
 
 use std::fmt::Debug;
 
-use kube::Api;
 use kube::api::{DeleteParams, Preconditions};
+use kube::{Api, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use crate::kube_ext::response::status_code;
@@ -31,20 +31,24 @@ where
     }
 }
 
-/// Requests the deletion of the object with this name and resource version. Fails with status 409 if it has
-/// another version. It is no error if no object has the name.
+/// Requests the deletion of the object with this name. Fails with status 409 if its UID or resource version
+/// differs from the preconditions. It is no error if no object has the name.
 pub async fn delete_if_unchanged<K>(
     api: &Api<K>,
     name: &str,
-    version: Option<String>,
+    preconditions: Preconditions,
 ) -> Result<(), kube::Error>
 where
     K: Clone + DeserializeOwned + Debug,
 {
-    let params =
-        DeleteParams::default().preconditions(Preconditions { uid: None, resource_version: version });
-    match api.delete(name, &params).await {
+    match api.delete(name, &DeleteParams::default().preconditions(preconditions)).await {
         Err(error) if status_code(&error) != Some(404) => Err(error),
         _ => Ok(()),
     }
+}
+
+/// Returns the preconditions that only this version of this object meets. The version alone is not enough,
+/// because versions repeat after etcd is restored from a snapshot.
+pub fn preconditions(object: &impl ResourceExt) -> Preconditions {
+    Preconditions { uid: object.uid(), resource_version: object.resource_version() }
 }

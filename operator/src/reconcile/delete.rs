@@ -31,7 +31,7 @@ where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug,
 {
     let api = Api::<K>::namespaced(client.clone(), &metadata::namespace(object));
-    delete::delete_if_unchanged(&api, &object.name_any(), object.resource_version())
+    delete::delete_if_unchanged(&api, &object.name_any(), delete::preconditions(object))
         .await
         .map_err(|error| ReconcileError::api(format!("{}: delete", describe(object)), error))
 }

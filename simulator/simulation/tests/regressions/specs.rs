@@ -125,13 +125,13 @@ async fn changed_secret_replaces_workers_and_reports_control_planes() {
 async fn late_replacement_spares_a_control_plane_that_has_initialized_the_cluster() {
     let faults = CallFaults::of(deletes_machine, |_| CallOutcome::ExecutedLate(Duration::from_mins(20)));
     let env = Environment::new(Settings::new(VERSION), faults.clone());
-    env.create(seedbed_simulation::objects::release("v1.36.0")).unwrap();
+    env.create(release(NEXT_VERSION)).unwrap();
     let _operator = env.start_operator();
     env.create(cluster("demo", "local", VERSION)).unwrap();
     let uid = || env.get("DevMachine", "demo-cp-0").map(|machine| machine["metadata"]["uid"].clone());
     until(&env, "created", async |_| uid().is_some()).await;
     let before = uid();
-    env.patch_spec("DevCluster", "demo", &json!({"version": "v1.36.0"})).unwrap();
+    env.patch_spec("DevCluster", "demo", &json!({"version": NEXT_VERSION})).unwrap();
     until(&env, "the deletion hangs", async |_| faults.count() > 0).await;
     env.patch_spec("DevCluster", "demo", &json!({"version": VERSION})).unwrap();
     until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
