@@ -51,7 +51,7 @@ pub async fn reconcile_active(
     let client = &ctx.client;
     let ActiveUpgrade { entry, journal } = active;
     let Some(cluster) = cluster(&upgrade, &entry, ctx).await? else {
-        return abandon(upgrade, &entry, ctx).await;
+        return abandon(upgrade, &entry, &journal, ctx).await;
     };
     let version = match journal {
         JournalState::HeldBy(other) => {
@@ -139,6 +139,7 @@ async fn cluster(
 async fn abandon(
     upgrade: ClusterUpgrade,
     entry: &JournalEntry,
+    journal: &JournalState,
     ctx: &ControllerContext,
 ) -> Result<Action, ReconcileError> {
     if finalizer::is_set(&upgrade) {
@@ -146,7 +147,7 @@ async fn abandon(
         return Ok(Action::requeue(Duration::ZERO));
     }
     // A delayed request can create the journal again, which would lock the next cluster of this name.
-    if upgrade_journal::is_held_by(&ctx.client, &upgrade).await? {
+    if matches!(journal, JournalState::Ours { .. }) {
         release_lock(&upgrade, ctx).await?;
     }
     let message = format!(
