@@ -156,6 +156,8 @@ fn stalled_upgrade_is_restored_on_request() {
         run.create_object("meanwhile");
         run.inject(Fault::Restores).await;
         run.until("the upgrade stalls", |run| run.phase() == "Stalled").await;
+        let message = run.condition("Stalled").2;
+        assert!(message.starts_with("Addons: attempt 3 failed and is retried: "), "{message}");
         sleep(Duration::from_mins(30)).await;
         assert_eq!(run.phase(), "Stalled");
         run.env
@@ -201,6 +203,7 @@ fn damaged_snapshot_without_disk_snapshot_changes_nothing() {
         run.until("the upgrade stalls", |run| run.phase() == "Stalled").await;
         let (_, reason, message) = run.condition("Stalled");
         assert_eq!(reason, "RollbackFailed");
+        assert!(message.starts_with("Verify: attempt 3 of the rollback ("), "{message}");
         assert!(message.contains("the snapshot is damaged; nothing was touched"), "{message}");
         let states = ["Commit", "Nodes"].map(|phase| run.state(phase).unwrap());
         assert_eq!(states, ["Succeeded", "Succeeded"]);

@@ -357,7 +357,7 @@ fn retry_step(
     if is_due(step, now) {
         return persist(upgrade.begin(index, false, step.attempt + 1, now));
     }
-    let message = format!("{}: attempt {} failed and is retried: {failure}", step.id, step.attempt);
+    let message = format!("attempt {} failed and is retried: {failure}", step.attempt);
     wait_for_retry(Reason::StepFailed, message, step)
 }
 
@@ -373,7 +373,7 @@ fn retry_rollback(
     let failure = step.failure.clone().unwrap_or_default();
     let how = step.compensation.clone().unwrap_or_default();
     let message =
-        format!("rollback of {} ({how}): attempt {} failed and is retried: {failure}", step.id, step.attempt);
+        format!("attempt {} of the rollback ({how}) failed and is retried: {failure}", step.attempt);
     wait_for_retry(Reason::RollbackFailed, message, step)
 }
 
