@@ -126,7 +126,8 @@ pub async fn nodes_and_dns_are_ready(ctx: TestContext) {
     assert!(tokens.is_empty(), "join tokens are not deleted: {tokens:?}");
 }
 
-/// Checks what the guest image has to provide, so that the user's files and names have an effect, and the clock stays correct.
+/// Checks what the guest image has to provide, so that the user's files and names have an effect, the clock stays correct,
+/// and no unit fails.
 pub async fn guests_accept_settings(ctx: TestContext) {
     let with_file = |path: &str, content: &str, command: &str| {
         format!("install -D /dev/null {path} && echo '{content}' > {path} && {command}; rm {path}")
@@ -144,6 +145,7 @@ pub async fn guests_accept_settings(ctx: TestContext) {
         (sysctl.as_str(), "= 123"),
         ("resolvectl domain eth0", "~local"),
         ("systemctl is-enabled host-clock.service", "enabled"),
+        (r#"echo "failed units: [$(systemctl --failed --plain --no-legend)]""#, "failed units: []"),
     ] {
         let output = run_in_guest(&ctx, WORKER, "/bin/sh", &["-c", script]).await.unwrap();
         assert!(output.contains(expected), "{script}: {output}");
