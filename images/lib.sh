@@ -123,6 +123,9 @@ image_tag() {
   printf '%s\n' "$tag"
 }
 
+# needs_loader PROGRAM: succeeds if it starts only with the system's dynamic loader, as most programs of conda-forge do.
+needs_loader() { [[ $(LC_ALL=C readelf --program-headers "$1") = *INTERP* ]]; }
+
 # deterministic_tar OUT FOLDER: creates a tar file that depends only on the names and contents of the files.
 deterministic_tar() {
   tar --create --file "$1" --directory "$2" --format=gnu --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner \

@@ -26,7 +26,9 @@ use crate::child::{ChildClusterError, ClusterKey};
 const NAMESPACE: &str = "kube-system";
 
 /// The image with Helm and the charts that Seedbed provides. `images/addons` builds it.
-const IMAGE: &str = "docker.io/seedbed/addons:v1";
+///
+/// It runs as the cluster's administrator, so only the nodes' mirrors may serve it. No name below `invalid` resolves (RFC 6761).
+const IMAGE: &str = "registry.seedbed.invalid/seedbed/addons:v1";
 
 /// The certificate authorities that a node trusts, including `containerd.trustedCAs`. The image has none.
 const TRUSTED_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
@@ -190,6 +192,15 @@ mod tests {
         for part in ["oci://quay.io/cilium/charts/cilium", "1.20.5", "10.64.3.11"] {
             assert!(environment.contains(part), "{environment}");
         }
+    }
+
+    #[test]
+    fn no_public_registry_can_serve_the_image() {
+        let job = remove_addon("a", 1, "a").object;
+        let image = job["spec"]["template"]["spec"]["containers"][0]["image"].as_str().unwrap();
+        let (registry, _) = image.split_once('/').unwrap();
+        assert_eq!(registry.rsplit('.').next(), Some("invalid"));
+        assert!(include_str!("../../../images/addons").contains(&format!("\nregistry={registry}\n")));
     }
 
     #[test]
