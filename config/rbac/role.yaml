@@ -16,7 +16,7 @@ rules:
   - apiGroups: [seedbed.dev]
     resources: [clusterupgrades]
     verbs: [get, list, watch, create, patch, delete]
-  # Only the operator creates and deletes machines.
+  # Only the operator creates and deletes machines. It patches their finalizers and annotations.
   - apiGroups: [seedbed.dev]
     resources: [devmachines]
     verbs: [get, list, watch, create, patch, delete]

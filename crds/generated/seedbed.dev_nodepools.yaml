@@ -84,8 +84,8 @@ spec:
               drainTimeoutSeconds:
                 default: 300
                 description: >-
-                  How long to drain a node before its machine is deleted anyway, in seconds.
-                  Defaults to 300.
+                  How long to drain a node before its machine is deleted or restarted anyway, in
+                  seconds. Defaults to 300.
                 format: int64
                 maximum: 86400.0
                 minimum: 0.0
@@ -197,8 +197,19 @@ spec:
                 x-kubernetes-validations:
                 - message: "a NodePool's patches are for JoinConfiguration or KubeletConfiguration: the other documents belong to the cluster"
                   rule: "!has(self.patches) || self.patches.all(p, p.target in ['JoinConfiguration', 'KubeletConfiguration'])"
+              localVolumePolicy:
+                default: Protect
+                description: |-
+                  Whether the operator may delete a worker that holds a bound node-local volume. It does not apply if you delete the
+                  machine, the pool or the cluster. Defaults to `Protect`.
+                enum:
+                - Protect
+                - Delete
+                type: string
               machine:
-                description: The size of each machine. A change replaces the machines.
+                description: |-
+                  The size of each machine. A change of `cpus` or `memory` drains and restarts the machines. A change of the disks
+                  replaces them.
                 properties:
                   cpus:
                     description: The number of virtual CPUs.
@@ -372,7 +383,7 @@ spec:
                     default: 0
                     description: |-
                       How many of `replicas` can be unavailable during a replacement, as a number or a percentage, which is
-                      rounded down. Defaults to 0.
+                      rounded down. Defaults to 0. Upgrades in place and changes of `cpus` or `memory` take at least one.
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: must be a number from 0 to 200 or a percentage from 0% to 100%

@@ -58,6 +58,44 @@ pub struct MachineResources {
     pub extra_disks: Vec<ExtraDisk>,
 }
 
+/// The processors and the memory of a machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MachineSize {
+    /// The number of virtual CPUs.
+    pub cpus: u32,
+    /// The amount of memory.
+    pub memory: Quantity,
+}
+
+impl MachineSize {
+    /// Rounds the memory up to MiB, as QEMU does, so that a request equals what the host then reports.
+    pub fn new(cpus: u32, memory_bytes: u64) -> Self {
+        Self { cpus, memory: Quantity::from(format!("{}Mi", memory_bytes.div_ceil(1 << 20)).as_str()) }
+    }
+
+    /// Returns the memory in bytes.
+    pub fn memory_bytes(&self) -> u64 {
+        self.memory.bytes().unwrap_or_default()
+    }
+}
+
+impl From<&MachineResources> for MachineSize {
+    fn from(machine: &MachineResources) -> Self {
+        Self::new(u32::try_from(machine.cpus).unwrap_or(1), machine.memory.bytes().unwrap_or_default())
+    }
+}
+
+/// Whether the operator may delete a machine that holds a bound volume on its own disks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum LocalVolumePolicy {
+    /// The machine stays when the operator scales down, replaces machines or checks their health. A condition names the claims.
+    #[default]
+    Protect,
+    /// The machine is deleted like any other, and the data of its volumes is lost.
+    Delete,
+}
+
 /// A raw disk, without partitions or a file system.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]

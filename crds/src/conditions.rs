@@ -217,7 +217,7 @@ reasons! {
     Initialized => "Nothing to do.",
     /// The API server responds, and the control plane's nodes are Ready.
     ControlPlaneAvailable => "Nothing to do.",
-    /// A control plane machine was created before a change of `containerd`, `files`, the commands or `ssh`.
+    /// A control plane machine was created before a change of `files` or the commands.
     ControlPlaneOutdated => "Nothing to do if only workers need the change. Otherwise, with at least three control planes, delete one outdated DevMachine at a time; the operator replaces it.",
     /// Some workers are not Ready.
     WorkersNotReady => "Check the DevMachines that the message names.",
@@ -253,8 +253,12 @@ reasons! {
     InstallingAddons => "Wait. If it takes long, read the log of the Job that the message names.",
     /// Helm failed to install or remove an add-on.
     AddonFailed => "Read the log of the Job that the message names. Correct the add-on in spec.addons, or delete the Job to try again.",
-    /// Machines are being replaced because their template changed.
+    /// Machines are being replaced or updated because their template changed.
     RollingOut => "Wait. The message shows the progress.",
+    /// The machine is drained and restarted, because its pool has other `cpus` or `memory`.
+    Resizing => "Wait. The machine keeps its disks.",
+    /// The operator would have to delete a machine that holds a bound node-local volume.
+    LocalVolumesProtected => "Move the data and delete the claims that the message names, or revert the change. To give up the data, delete the DevMachine, or set localVolumePolicy to Delete.",
     /// Machines are being created or deleted to reach the desired number.
     Scaling => "Wait. The message shows the progress.",
     /// The upgrade is planned, and the preflight checks found no errors.
@@ -303,8 +307,8 @@ reasons! {
     UpgradeCancelled => "Revert spec.version to keep the old version. Or delete the ClusterUpgrade that the message names to retry.",
     /// No upgrade path leads to `spec.version`.
     NoUpgradePath => "Follow the message, or revert spec.version.",
-    /// The status contains a value that only a later version of the operator knows. The operator does not
-    /// change the affected object.
+    /// The status or a stored object has a value or a format that only a later version of the operator knows. The operator
+    /// does not change the affected object.
     OperatorOutdated => "Install the version of the operator that was installed before, or a later one.",
 }
 

@@ -8,7 +8,9 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::common::{KubeadmPatch, LocalReference, MachineResources, NodeFile, NodeTaint, TimingProfile};
+use crate::common::{
+    KubeadmPatch, LocalReference, LocalVolumePolicy, MachineResources, NodeFile, NodeTaint, TimingProfile,
+};
 use crate::containerd::Containerd;
 use crate::labels::node_labels;
 use crate::upgrade_checks::preserve_unknown_fields;
@@ -43,7 +45,7 @@ use crate::{Addon, Approval, MachineHealthCheck, cidr};
     validation = Rule::new("!self.metadata.name.contains('.')").message("a DevCluster's name has no dots: the names of its machines contain it"),
     validation = Rule::new("!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')").message("spec.controlPlane.recoverFrom must name a control plane machine of this cluster: status.controlPlanes lists them"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef").message("spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"),
-    validation = Rule::new(format!("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || {}", same_control_plane())).message("of spec.controlPlane, only replicas and recoverFrom can be changed once the control plane is initialized: its machines hold the cluster's data"),
+    validation = Rule::new(format!("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || {}", same_control_plane())).message("of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed once the control plane is initialized: its machines hold the cluster's data"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.network == oldSelf.spec.network").message("spec.network cannot be changed once the control plane is initialized"),
     validation = Rule::new("has(self.spec.controlPlaneEndpoint) == has(oldSelf.spec.controlPlaneEndpoint) && (!has(self.spec.controlPlaneEndpoint) || self.spec.controlPlaneEndpoint == oldSelf.spec.controlPlaneEndpoint)").message("spec.controlPlaneEndpoint cannot be changed: certificates, kubeconfigs and nodes contain it"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.cni.type == oldSelf.spec.cni.type").message("spec.cni.type cannot be changed once the control plane is initialized"),
@@ -89,8 +91,8 @@ pub struct DevClusterSpec {
     /// Patches of kubeadm's configuration, for every node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubeadm: Option<KubeadmSettings>,
-    /// Settings of the container runtime on every node, in addition to those of the host. A change replaces the
-    /// workers.
+    /// Settings of the container runtime on every node, in addition to those of the host. Changes apply to the
+    /// running nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub containerd: Option<Containerd>,
     /// Files that are written to every node before kubeadm runs. A change replaces the workers.
@@ -111,7 +113,7 @@ pub struct DevClusterSpec {
     #[x_kube(validation = ("self.all(a, self.exists_one(b, b.name == a.name))", "two add-ons have the same name"))]
     #[schemars(length(max = 32))]
     pub addons: Vec<Addon>,
-    /// SSH access to the nodes. A change replaces the workers.
+    /// SSH access to the nodes. Changes apply to the running nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ssh: Option<Ssh>,
     /// Replaces machines whose nodes fail. If unset, only machines whose disk no longer exists are replaced.
@@ -182,6 +184,10 @@ pub struct ControlPlane {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub recover_from: Option<String>,
+    /// Whether the operator may delete a control plane machine that holds a bound node-local volume. It does not apply if you
+    /// delete the machine or the cluster. Defaults to `Protect`.
+    #[serde(default)]
+    pub local_volume_policy: LocalVolumePolicy,
     /// The size of each machine.
     pub machine: MachineResources,
     /// Labels of the control plane's nodes, in addition to those that kubeadm sets.
@@ -496,8 +502,8 @@ mod tests {
         let rule = same_control_plane();
         for (prefix, fields) in [("", control_plane), ("machine.", &control_plane["machine"]["properties"])] {
             for field in fields.as_object().unwrap().keys() {
-                // The fields of the machine are compared one by one, and the other two can change.
-                if ["machine", "replicas", "recoverFrom"].contains(&field.as_str()) {
+                // The fields of the machine are compared one by one, and the others can change.
+                if ["machine", "replicas", "recoverFrom", "localVolumePolicy"].contains(&field.as_str()) {
                     continue;
                 }
                 let compared = format!("oldSelf.spec.controlPlane.{prefix}{field}");

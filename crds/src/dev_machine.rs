@@ -5,7 +5,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::common::{LocalReference, MachineResources};
+use crate::common::{LocalReference, MachineResources, MachineSize};
 use crate::open_enum::open_enum;
 
 /// The rule that all fields of the spec stay the same, except for those that only users write.
@@ -61,9 +61,9 @@ pub struct DevMachineSpec {
     /// that time. The machine then uses the release that the cluster would choose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_ref: Option<LocalReference>,
-    /// The size of the machine.
+    /// The size with which the machine is created. `status.size` has its current processors and memory.
     pub machine: MachineResources,
-    /// A hash of all settings that cannot change while the machine exists.
+    /// A hash of the settings with which the machine is created.
     #[schemars(length(min = 1, max = 64))]
     pub template_hash: String,
     /// Whether the machine runs. Only users change this field. Defaults to `Running`.
@@ -126,6 +126,12 @@ pub struct DevMachineStatus {
     /// The power state of the virtual machine, as the host last reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power_state: Option<PowerState>,
+    /// The processors and the memory that the host gives the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub size: Option<MachineSize>,
+    /// The last update of the SSH keys and the settings of containerd. Absent if they never changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<SettingsStatus>,
     /// The addresses of the machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<MachineAddress>,
@@ -227,6 +233,23 @@ pub struct BootstrapStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<Time>,
     /// The last lines of the log, if the attempt failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+/// An update of the settings that change while a machine runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SettingsStatus {
+    /// A hash of the settings.
+    pub hash: String,
+    /// The token of the job that applies them in the guest. Absent once they are applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<String>,
+    /// When the operator observed that this job failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_at: Option<Time>,
+    /// The last lines of the log of the last job that failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

@@ -28,8 +28,9 @@ pub use cluster_upgrade::{
     UpgradeStepState, UpgradeTarget, UpgradeTargetKind, default_soak,
 };
 pub use common::{
-    ExtraDisk, GROUP, KubeadmDocument, KubeadmPatch, KubeadmPatchType, LocalReference, MachineResources,
-    NodeFile, NodeTaint, SecretKeyReference, TaintEffect, TimingProfile, VERSION,
+    ExtraDisk, GROUP, KubeadmDocument, KubeadmPatch, KubeadmPatchType, LocalReference, LocalVolumePolicy,
+    MachineResources, MachineSize, NodeFile, NodeTaint, SecretKeyReference, TaintEffect, TimingProfile,
+    VERSION,
 };
 pub use containerd::{Containerd, HttpProxy, RegistryMirror, TrustedCa};
 pub use dev_cluster::{
@@ -38,7 +39,7 @@ pub use dev_cluster::{
 };
 pub use dev_machine::{
     BootstrapPhase, BootstrapStatus, DesiredPowerState, DevMachine, DevMachineSpec, DevMachineStatus,
-    MachineAddress, MachineAddressType, MachineRole, NetworkConnection, NodeInfo, PowerState,
+    MachineAddress, MachineAddressType, MachineRole, NetworkConnection, NodeInfo, PowerState, SettingsStatus,
 };
 pub use health_check::MachineHealthCheck;
 pub use hypervisor_host::{

@@ -7,7 +7,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::common::{LocalReference, MachineResources, NodeFile, NodeTaint};
+use crate::common::{LocalReference, LocalVolumePolicy, MachineResources, NodeFile, NodeTaint};
 use crate::dev_cluster::KubeadmSettings;
 use crate::labels::node_labels;
 
@@ -51,7 +51,8 @@ pub struct NodePoolSpec {
     #[serde(default = "one")]
     #[schemars(range(min = 0, max = 200))]
     pub replicas: i32,
-    /// The size of each machine. A change replaces the machines.
+    /// The size of each machine. A change of `cpus` or `memory` drains and restarts the machines. A change of the disks
+    /// replaces them.
     pub machine: MachineResources,
     /// Labels of the nodes. Changes apply to the running nodes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -92,7 +93,11 @@ pub struct NodePoolSpec {
     /// How machines are replaced when the template changes.
     #[serde(default)]
     pub strategy: RolloutStrategy,
-    /// How long to drain a node before its machine is deleted anyway, in seconds. Defaults to 300.
+    /// Whether the operator may delete a worker that holds a bound node-local volume. It does not apply if you delete the
+    /// machine, the pool or the cluster. Defaults to `Protect`.
+    #[serde(default)]
+    pub local_volume_policy: LocalVolumePolicy,
+    /// How long to drain a node before its machine is deleted or restarted anyway, in seconds. Defaults to 300.
     #[serde(default = "default_drain_timeout")]
     #[schemars(range(min = 0, max = 86400))]
     pub drain_timeout_seconds: i64,
@@ -127,7 +132,7 @@ pub struct RolloutStrategy {
     #[serde(default = "IntOrPercent::one")]
     pub max_surge: IntOrPercent,
     /// How many of `replicas` can be unavailable during a replacement, as a number or a percentage, which is
-    /// rounded down. Defaults to 0.
+    /// rounded down. Defaults to 0. Upgrades in place and changes of `cpus` or `memory` take at least one.
     #[serde(default = "IntOrPercent::zero")]
     pub max_unavailable: IntOrPercent,
 }

@@ -5,6 +5,7 @@ use std::io;
 
 use seedbed_guest_agent::GuestError;
 use seedbed_hypervisor::HypervisorError;
+use seedbed_planner::format::NewerFormat;
 
 use crate::child::ChildClusterError;
 use crate::kube_ext::response::{api_message, is_rejection, status_code};
@@ -42,6 +43,9 @@ pub enum ReconcileError {
     /// A request to a child cluster failed.
     #[error(transparent)]
     Child(ChildClusterError),
+    /// A later version of the operator stored something of the cluster. Nothing of the cluster may be changed.
+    #[error(transparent)]
+    NewerFormat(#[from] NewerFormat),
     /// The operating system returned no random bytes.
     #[error("{operation}: the operating system returned no random bytes: {source}")]
     Random {
@@ -135,6 +139,7 @@ impl ReconcileError {
             Self::Host(_) => "host",
             Self::Guest(_) => "guest",
             Self::Child(_) => "child_cluster",
+            Self::NewerFormat(_) => "format",
             Self::Random { .. } => "random",
             Self::Step { kind, .. } => kind.category(),
         }
@@ -146,9 +151,14 @@ impl ReconcileError {
         match self {
             Self::Api { source, .. } => is_rejection(source),
             Self::Child(error) => !matches!(error, ChildClusterError::Unreachable { .. }),
-            Self::Step { .. } => true,
+            Self::Step { .. } | Self::NewerFormat(_) => true,
             _ => false,
         }
+    }
+
+    /// Returns true if only a later version of the operator may change the cluster.
+    pub fn is_newer_format(&self) -> bool {
+        matches!(self, Self::NewerFormat(_))
     }
 
     /// Returns true if the object only has to be read again. This is no failure.

@@ -191,8 +191,8 @@ spec:
                   rule: "!has(self.values) || self.type in ['Flannel', 'Cilium', 'Calico']"
               containerd:
                 description: |-
-                  Settings of the container runtime on every node, in addition to those of the host. A change replaces the
-                  workers.
+                  Settings of the container runtime on every node, in addition to those of the host. Changes apply to the
+                  running nodes.
                 nullable: true
                 properties:
                   proxy:
@@ -298,6 +298,15 @@ spec:
               controlPlane:
                 description: The machines of the control plane.
                 properties:
+                  localVolumePolicy:
+                    default: Protect
+                    description: |-
+                      Whether the operator may delete a control plane machine that holds a bound node-local volume. It does not apply if you
+                      delete the machine or the cluster. Defaults to `Protect`.
+                    enum:
+                    - Protect
+                    - Delete
+                    type: string
                   machine:
                     description: The size of each machine.
                     properties:
@@ -607,7 +616,7 @@ spec:
                   nodeNotReadySeconds:
                     description: |-
                       How long the machine can run without a Ready node, in seconds. A node that boots needs up to a minute, or several on an
-                      emulated machine.
+                      emulated machine. The time starts again after an outage of the cluster's API or a restart of the operator.
                     format: int64
                     maximum: 86400.0
                     minimum: 60.0
@@ -727,7 +736,7 @@ spec:
                 - name
                 type: object
               ssh:
-                description: SSH access to the nodes. A change replaces the workers.
+                description: SSH access to the nodes. Changes apply to the running nodes.
                 nullable: true
                 properties:
                   authorizedKeys:
@@ -983,7 +992,7 @@ spec:
           rule: "!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')"
         - message: "spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef"
-        - message: "of spec.controlPlane, only replicas and recoverFrom can be changed once the control plane is initialized: its machines hold the cluster's data"
+        - message: "of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed once the control plane is initialized: its machines hold the cluster's data"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.controlPlane.nodeLabels) == has(oldSelf.spec.controlPlane.nodeLabels) && (!has(self.spec.controlPlane.nodeLabels) || self.spec.controlPlane.nodeLabels == oldSelf.spec.controlPlane.nodeLabels) && has(self.spec.controlPlane.nodeTaints) == has(oldSelf.spec.controlPlane.nodeTaints) && (!has(self.spec.controlPlane.nodeTaints) || self.spec.controlPlane.nodeTaints == oldSelf.spec.controlPlane.nodeTaints) && self.spec.controlPlane.machine.cpus == oldSelf.spec.controlPlane.machine.cpus && string(self.spec.controlPlane.machine.memory).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.memory)) == quantity(string(oldSelf.spec.controlPlane.machine.memory)) && string(self.spec.controlPlane.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.disk)) == quantity(string(oldSelf.spec.controlPlane.machine.disk)) && has(self.spec.controlPlane.machine.extraDisks) == has(oldSelf.spec.controlPlane.machine.extraDisks) && (!has(self.spec.controlPlane.machine.extraDisks) || size(self.spec.controlPlane.machine.extraDisks) == size(oldSelf.spec.controlPlane.machine.extraDisks) && self.spec.controlPlane.machine.extraDisks.all(a, oldSelf.spec.controlPlane.machine.extraDisks.exists(b, a.name == b.name && string(a.size).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(a.size)) == quantity(string(b.size)))))"
         - message: spec.network cannot be changed once the control plane is initialized
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.network == oldSelf.spec.network"

@@ -108,7 +108,9 @@ spec:
                 - name
                 type: object
               machine:
-                description: The size of the machine.
+                description: >-
+                  The size with which the machine is created. `status.size` has its current
+                  processors and memory.
                 properties:
                   cpus:
                     description: The number of virtual CPUs.
@@ -230,7 +232,7 @@ spec:
                 - Worker
                 type: string
               templateHash:
-                description: A hash of all settings that cannot change while the machine exists.
+                description: A hash of the settings with which the machine is created.
                 maxLength: 64
                 minLength: 1
                 type: string
@@ -445,6 +447,33 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              settings:
+                description: >-
+                  The last update of the SSH keys and the settings of containerd. Absent if they
+                  never changed.
+                nullable: true
+                properties:
+                  failedAt:
+                    description: When the operator observed that this job failed.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  hash:
+                    description: A hash of the settings.
+                    type: string
+                  message:
+                    description: The last lines of the log of the last job that failed.
+                    nullable: true
+                    type: string
+                  token:
+                    description: >-
+                      The token of the job that applies them in the guest. Absent once they are
+                      applied.
+                    nullable: true
+                    type: string
+                required:
+                - hash
+                type: object
               shutdownStartedAt:
                 description: >-
                   When the operator asked the guest to shut down. Absent unless the guest is
@@ -452,6 +481,28 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              size:
+                description: The processors and the memory that the host gives the machine.
+                nullable: true
+                properties:
+                  cpus:
+                    description: The number of virtual CPUs.
+                    minimum: 0.0
+                    type: integer
+                  memory:
+                    description: The amount of memory.
+                    maxLength: 20
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a quantity greater than 0 and at most 1Pi, such as 3Gi, 1.5Gi, 3G or
+                        3221225472
+                      rule: >-
+                        string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
+                required:
+                - cpus
+                - memory
+                type: object
               type:
                 description: "The type of the machine: `kvm`, `qemu` (emulated), `lxc` (a container) or `simulated`."
                 nullable: true

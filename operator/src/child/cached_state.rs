@@ -1,6 +1,8 @@
 //! The last state of the watches of a child cluster.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Node;
@@ -13,6 +15,8 @@ use seedbed_workloads::{Finding, ReleaseWorkload};
 pub struct CachedState {
     /// The nodes, without heartbeat times, images, managed fields and resource versions.
     pub nodes: Observed<Vec<Arc<Node>>>,
+    /// The nodes that are not Ready, with the monotonic time since which the watches have seen that without an outage.
+    pub not_ready_since: BTreeMap<String, Duration>,
     /// The Deployment `kube-system/coredns` without its template; none if it does not exist.
     pub coredns: Observed<Option<Deployment>>,
     /// The `NetworkPolicies` of all namespaces.
@@ -30,6 +34,7 @@ impl CachedState {
     pub fn unknown(reason: &str) -> Self {
         Self {
             nodes: Observed::Unknown(reason.to_owned()),
+            not_ready_since: BTreeMap::new(),
             coredns: Observed::Unknown(reason.to_owned()),
             network_policies: Observed::Unknown(reason.to_owned()),
             unsupported_workloads: Observed::Unknown(reason.to_owned()),

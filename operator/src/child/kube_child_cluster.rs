@@ -14,6 +14,7 @@ use seedbed_crds::{HttpGetCheck, RequestCounts};
 use seedbed_pki::IssuedCertificate;
 use seedbed_pki::token::BootstrapToken;
 use seedbed_planner::Observed;
+use seedbed_planner::local_volumes::LocalVolumes;
 use seedbed_planner::upgrade::preflight::{ClusterInspection, ControlPlanePod};
 use serde_json::json;
 use tokio::sync::Notify;
@@ -24,7 +25,7 @@ use crate::child::{
     ApiServerVersion, CachedState, CheckJobStatus, ChildCluster, ChildClusterError, ClusterCredentials,
     ClusterKey, EvictionResult, ExistingAddonJob, IngressCertificate, JobRef, JobRequest, NodeSettings,
     PodRef, addons, api_server_version, checks, ingress_certificate, inspection, jobs, node_requests, pods,
-    token,
+    token, workloads,
 };
 use crate::kube_ext::client;
 
@@ -126,12 +127,12 @@ impl ChildCluster for KubeChildCluster {
         node_requests::cordon(&self.client, &self.key, name).await
     }
 
-    async fn cordon_for_upgrade(&self, name: &str, upgrade: &str) -> Result<bool, ChildClusterError> {
-        node_requests::cordon_for_upgrade(&self.client, &self.key, name, upgrade).await
+    async fn cordon_for(&self, name: &str, operation: &str) -> Result<bool, ChildClusterError> {
+        node_requests::cordon_for(&self.client, &self.key, name, operation).await
     }
 
-    async fn uncordon_for_upgrade(&self, name: &str, upgrade: &str) -> Result<bool, ChildClusterError> {
-        node_requests::uncordon_for_upgrade(&self.client, &self.key, name, upgrade).await
+    async fn uncordon_for(&self, name: &str, operation: &str) -> Result<bool, ChildClusterError> {
+        node_requests::uncordon_for(&self.client, &self.key, name, operation).await
     }
 
     async fn cluster_configuration(&self) -> Result<String, ChildClusterError> {
@@ -193,6 +194,10 @@ impl ChildCluster for KubeChildCluster {
         ca_pem: &str,
     ) -> Result<(), ChildClusterError> {
         ingress_certificate::write(&self.client, &self.key, certificate, ca_pem).await
+    }
+
+    async fn local_volumes(&self) -> Result<LocalVolumes, ChildClusterError> {
+        workloads::local_volumes(&self.client).await.map_err(self.error("list the PersistentVolumes"))
     }
 
     async fn evictable_pods(&self, node: &str) -> Result<Vec<PodRef>, ChildClusterError> {

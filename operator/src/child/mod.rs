@@ -33,6 +33,7 @@ use seedbed_crds::{HttpGetCheck, RequestCounts};
 use seedbed_pki::IssuedCertificate;
 use seedbed_pki::token::BootstrapToken;
 use seedbed_planner::Observed;
+use seedbed_planner::local_volumes::LocalVolumes;
 use seedbed_planner::upgrade::preflight::{ClusterInspection, ControlPlanePod};
 
 pub use crate::child::addons::{ExistingAddonJob, install_addon, remove_addon};
@@ -126,12 +127,12 @@ pub trait ChildCluster: Send + Sync + 'static {
     /// Cordons the node. Returns true if the node was changed.
     async fn cordon(&self, name: &str) -> Result<bool, ChildClusterError>;
 
-    /// Cordons the node for an upgrade, and records the upgrade in an annotation. A node that is already
+    /// Cordons the node for an operation such as an upgrade, and records that in an annotation. A node that is already
     /// cordoned stays as it is. Returns true if the node was changed.
-    async fn cordon_for_upgrade(&self, name: &str, upgrade: &str) -> Result<bool, ChildClusterError>;
+    async fn cordon_for(&self, name: &str, operation: &str) -> Result<bool, ChildClusterError>;
 
-    /// Uncordons the node if this upgrade cordoned it. Returns true if the node was changed.
-    async fn uncordon_for_upgrade(&self, name: &str, upgrade: &str) -> Result<bool, ChildClusterError>;
+    /// Uncordons the node if this operation cordoned it. Returns true if the node was changed.
+    async fn uncordon_for(&self, name: &str, operation: &str) -> Result<bool, ChildClusterError>;
 
     /// Reads kubeadm's `ClusterConfiguration` from the cluster.
     async fn cluster_configuration(&self) -> Result<String, ChildClusterError>;
@@ -174,6 +175,9 @@ pub trait ChildCluster: Send + Sync + 'static {
         certificate: &IssuedCertificate,
         ca_pem: &str,
     ) -> Result<(), ChildClusterError>;
+
+    /// Lists the bound volumes that are on the disks of nodes.
+    async fn local_volumes(&self) -> Result<LocalVolumes, ChildClusterError>;
 
     /// Lists the pods that a drain of the node has to evict: all except mirror pods, pods of a `DaemonSet`
     /// and finished pods.

@@ -16,7 +16,7 @@ use crate::kube_ext::delete;
 /// removes a listed label if it is no longer in the spec, and never touches other labels.
 pub const NODE_LABELS_ANNOTATION: &str = "seedbed.dev/node-labels";
 
-/// Annotation of a node with the upgrade that cordoned it. Only this upgrade uncordons the node.
+/// Annotation of a node with the operation that cordoned it, such as an upgrade. Only this operation uncordons the node.
 pub const CORDONED_BY_ANNOTATION: &str = "seedbed.dev/cordoned-by";
 
 /// The desired settings of a node.
@@ -58,30 +58,30 @@ pub(super) async fn cordon(
     .await
 }
 
-/// Cordons the node for an upgrade, unless it is already cordoned.
-pub(super) async fn cordon_for_upgrade(
+/// Cordons the node for an operation, unless it is already cordoned.
+pub(super) async fn cordon_for(
     client: &Client,
     cluster: &ClusterKey,
     name: &str,
-    upgrade: &str,
+    operation: &str,
 ) -> Result<bool, ChildClusterError> {
     write(client, cluster, name, "cordon node", |node| {
         (!nodes::is_cordoned(node)).then(|| {
-            json!({"metadata": {"annotations": {CORDONED_BY_ANNOTATION: upgrade}}, "spec": {"unschedulable": true}})
+            json!({"metadata": {"annotations": {CORDONED_BY_ANNOTATION: operation}}, "spec": {"unschedulable": true}})
         })
     })
     .await
 }
 
-/// Uncordons the node if this upgrade cordoned it.
-pub(super) async fn uncordon_for_upgrade(
+/// Uncordons the node if this operation cordoned it.
+pub(super) async fn uncordon_for(
     client: &Client,
     cluster: &ClusterKey,
     name: &str,
-    upgrade: &str,
+    operation: &str,
 ) -> Result<bool, ChildClusterError> {
     write(client, cluster, name, "uncordon node", |node| {
-        let is_ours = node.annotations().get(CORDONED_BY_ANNOTATION).is_some_and(|by| by == upgrade);
+        let is_ours = node.annotations().get(CORDONED_BY_ANNOTATION).is_some_and(|by| by == operation);
         is_ours.then(|| json!({"metadata": {"annotations": {CORDONED_BY_ANNOTATION: null}}, "spec": {"unschedulable": null}}))
     })
     .await

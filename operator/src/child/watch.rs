@@ -19,7 +19,7 @@ use seedbed_planner::Observed;
 use seedbed_workloads::Finding;
 use tokio::sync::Notify;
 
-use crate::child::{CachedState, ClusterKey, ObjectName, workloads};
+use crate::child::{CachedState, ClusterKey, ObjectName, nodes, workloads};
 use crate::kube_ext::response::api_message;
 use crate::runtime::Clock;
 use crate::runtime::broadcaster::Broadcaster;
@@ -105,6 +105,7 @@ pub(super) struct WatchState {
     /// Each node is behind a pointer: a map allocates room for eleven values at once, and most clusters have
     /// fewer nodes.
     nodes: Tracked<BTreeMap<String, Arc<Node>>>,
+    not_ready_since: BTreeMap<String, Duration>,
     coredns: Tracked<Option<Deployment>>,
     network_policies: Tracked<BTreeSet<ObjectName>>,
     unsupported_workloads: Tracked<Vec<Finding>>,
@@ -116,6 +117,7 @@ impl WatchState {
     pub(super) fn cached_state(&self) -> CachedState {
         CachedState {
             nodes: self.nodes.value.clone().map(|nodes| nodes.into_values().collect()),
+            not_ready_since: self.not_ready_since.clone(),
             coredns: self.coredns.value.clone(),
             network_policies: self.network_policies.value.clone().map(|names| names.into_iter().collect()),
             unsupported_workloads: self.unsupported_workloads.value.clone(),
@@ -144,6 +146,17 @@ impl WatchState {
             Observed::Known(nodes) => Observed::Known(nodes.get(name).map(|node| Node::clone(node))),
             Observed::Unknown(why) => Observed::Unknown(why.clone()),
         }
+    }
+
+    /// Updates since when nodes are not Ready. Every outage starts that time again, because kubelets cannot report during one.
+    fn time_unready_nodes(&mut self, elapsed: Duration) {
+        let is_observed = self.nodes.outage.is_none() && self.api_version.outage.is_none();
+        let all = self.nodes.value.known().filter(|_| is_observed).into_iter().flatten();
+        let since = |name: &String| self.not_ready_since.get(name).copied().unwrap_or(elapsed);
+        self.not_ready_since = all
+            .filter(|(_, node)| !nodes::is_ready(node))
+            .map(|(name, _)| (name.clone(), since(name)))
+            .collect();
     }
 
     fn expire(&mut self, now: Timestamp) -> bool {
@@ -244,7 +257,7 @@ impl ClusterWatcher {
             let changed = state.expire(now) || changed;
             (changed, was_known && state.api_version.value.known().is_some())
         };
-        self.trigger_if(changed);
+        self.updated(changed);
         Probe { responded, state_valid }
     }
 
@@ -338,7 +351,7 @@ impl ClusterWatcher {
                     }
                 }
             };
-            self.trigger_if(changed);
+            self.updated(changed);
             let period = if is_supported { WORKLOADS_PERIOD } else { UNSUPPORTED_WORKLOADS_PERIOD };
             self.clock.sleep(period).await;
         }
@@ -360,7 +373,7 @@ impl ClusterWatcher {
                 match events.try_next().await {
                     Ok(Some(event)) => {
                         let changed = apply(&mut self.lock(), event);
-                        self.trigger_if(changed);
+                        self.updated(changed);
                     }
                     Ok(None) => break "the watch ended".to_owned(),
                     Err(error) => break watch_message(&error),
@@ -373,7 +386,7 @@ impl ClusterWatcher {
                 fail(&mut state, now, error);
                 state.expire(now)
             };
-            self.trigger_if(changed);
+            self.updated(changed);
             self.clock.sleep(WATCH_PAUSE).await;
         }
     }
@@ -382,7 +395,9 @@ impl ClusterWatcher {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn trigger_if(&self, changed: bool) {
+    /// Follows every update of the state.
+    fn updated(&self, changed: bool) {
+        self.lock().time_unready_nodes(self.clock.elapsed());
         if changed {
             self.triggers.send(self.key.clone());
         }

@@ -11,6 +11,7 @@ use seedbed_crds::DevCluster;
 use seedbed_hypervisor::Reservation;
 use seedbed_mutations::mutation;
 use seedbed_planner::allocation::{self, Allocations, MachineAllocation};
+use seedbed_planner::format::{self, NewerFormat};
 use seedbed_planner::names::HOST_LABEL;
 
 use crate::error::{ReconcileError, StepKind};
@@ -57,7 +58,7 @@ pub async fn load(
         );
         return Err(ReconcileError::step(StepKind::Allocations, message));
     }
-    let allocations = parse(&object).map_err(|problem| {
+    let allocations = parse(&object)?.map_err(|problem| {
         let problem = operation(cluster, &problem);
         let message = format!(
             "{problem}; delete the ConfigMap, so that the operator restores it from the cluster's network on the host"
@@ -170,7 +171,7 @@ pub async fn node_cidrs_on_host(
         let uid = metadata::cluster_uid(object).map(str::to_owned);
         // An unreadable ConfigMap blocks only its own cluster, which reports it. The host's networks contain its
         // node CIDR, too, as soon as machines use it.
-        parse(object).ok().map(|allocations| (uid, allocations.node_cidr))
+        parse(object).ok()?.ok().map(|allocations| (uid, allocations.node_cidr))
     };
     Ok(all.iter().filter_map(node_cidr).collect())
 }
@@ -192,15 +193,17 @@ fn is_owned(object: &impl Resource, cluster: &DevCluster) -> bool {
     metadata::cluster_uid(object).is_none_or(|uid| Some(uid) == cluster.metadata.uid.as_deref())
 }
 
-fn parse(object: &ConfigMap) -> Result<Allocations, String> {
-    let text = object.data.as_ref().and_then(|data| data.get(allocation::KEY));
-    text.ok_or_else(|| format!("found no key {}", allocation::KEY)).and_then(|text| {
-        serde_json::from_str(text).map_err(|error| format!("cannot parse key {}: {error}", allocation::KEY))
-    })
+fn parse(object: &ConfigMap) -> Result<Result<Allocations, String>, NewerFormat> {
+    let Some(text) = object.data.as_ref().and_then(|data| data.get(allocation::KEY)) else {
+        return Ok(Err(format!("found no key {}", allocation::KEY)));
+    };
+    let parsed = format::ALLOCATIONS.parse_json(&metadata::describe(object), text)?;
+    Ok(parsed.map_err(|error| format!("cannot parse key {}: {error}", allocation::KEY)))
 }
 
 fn data(allocations: &Allocations) -> Result<BTreeMap<String, String>, ReconcileError> {
-    let text = serde_json::to_string_pretty(allocations)
+    let text = format::ALLOCATIONS
+        .to_json(allocations)
         .map_err(|error| ReconcileError::step(StepKind::Allocations, error))?;
     Ok(BTreeMap::from([(allocation::KEY.to_owned(), text)]))
 }

@@ -4,8 +4,9 @@
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ObjectMeta, PostParams};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use seedbed_pki::CertificateAuthority;
+use seedbed_planner::format;
 use seedbed_planner::names::INGRESS_ZONE;
 
 use crate::error::{ReconcileError, StepKind};
@@ -43,6 +44,7 @@ async fn load(client: &Client, namespace: &str) -> Result<Option<CertificateAuth
     let Some(found) = found.map_err(|error| ReconcileError::api(format!("{secret}: get"), error))? else {
         return Ok(None);
     };
+    format::SECRETS.check_annotations(&secret, found.annotations())?;
     let data = found.data.unwrap_or_default();
     // A missing key is an empty text, which is not PEM either.
     let text = |key| data.get(key).map(|value| String::from_utf8_lossy(&value.0)).unwrap_or_default();
@@ -55,7 +57,11 @@ async fn load(client: &Client, namespace: &str) -> Result<Option<CertificateAuth
 async fn create(client: &Client, namespace: &str, ca: &CertificateAuthority) -> Result<bool, ReconcileError> {
     let data = [("tls.crt", &ca.cert_pem), ("tls.key", &ca.key_pem)];
     let secret = Secret {
-        metadata: ObjectMeta { name: Some(SECRET.to_owned()), ..ObjectMeta::default() },
+        metadata: ObjectMeta {
+            name: Some(SECRET.to_owned()),
+            annotations: Some(format::SECRETS.annotations()),
+            ..ObjectMeta::default()
+        },
         type_: Some("kubernetes.io/tls".to_owned()),
         data: Some(data.map(|(key, value)| (key.to_owned(), ByteString(value.clone().into_bytes()))).into()),
         ..Secret::default()

@@ -9,6 +9,7 @@ use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
 use seedbed_crds::DevCluster;
 use seedbed_pki::{CertificateAuthority, ClusterPki, KeyPairPem};
+use seedbed_planner::format;
 
 use crate::cluster_state::secrets;
 use crate::error::{ReconcileError, StepKind};
@@ -97,6 +98,7 @@ pub fn secret(cluster: &DevCluster, name: String, data: BTreeMap<String, ByteStr
             name: Some(name),
             namespace: cluster.metadata.namespace.clone(),
             labels: Some(metadata::cluster_labels(cluster)),
+            annotations: Some(format::SECRETS.annotations()),
             owner_references: secrets::owner_references(cluster),
             ..ObjectMeta::default()
         },

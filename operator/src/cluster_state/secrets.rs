@@ -5,6 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client, ResourceExt};
 use seedbed_crds::{DeletionPolicy, DevCluster};
+use seedbed_planner::format;
 use seedbed_planner::names::CLUSTER_UID_LABEL;
 
 use crate::cluster_state::pki;
@@ -96,10 +97,10 @@ pub async fn write(client: &Client, cluster: &DevCluster, mut secret: Secret) ->
 }
 
 /// Fails if the Secret does not belong to the cluster. It may be that of a cluster with the same name that was deleted and
-/// retained its Secrets.
+/// retained its Secrets. Also fails if the Secret has a later format.
 pub fn check_owner(secret: &Secret, cluster: &DevCluster) -> Result<(), ReconcileError> {
     if is_owned(secret, cluster) {
-        return Ok(());
+        return Ok(format::SECRETS.check_annotations(&metadata::describe(secret), secret.annotations())?);
     }
     let message = format!(
         "Secret {} exists and does not belong to this cluster: delete the Secret if nobody needs it, or create the cluster with another name",

@@ -10,6 +10,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{ObjectMeta, PostParams, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use seedbed_crds::{ClusterUpgrade, DevCluster};
+use seedbed_planner::format;
 
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::{delete, metadata};
@@ -62,10 +63,13 @@ pub async fn lock_state(client: &Client, upgrade: &ClusterUpgrade) -> Result<Loc
     let Some(object) = found else {
         return Ok(LockState::Free);
     };
-    let text = object.data.as_ref().and_then(|data| data.get(KEY));
-    let entry = text
-        .ok_or_else(|| format!("key {KEY} is missing"))
-        .and_then(|text| serde_json::from_str(text).map_err(|error| error.to_string()))
+    let entry = match object.data.as_ref().and_then(|data| data.get(KEY)) {
+        Some(text) => {
+            format::JOURNAL.parse_json(&metadata::describe(&object), text)?.map_err(|error| error.to_string())
+        }
+        None => Err(format!("key {KEY} is missing")),
+    };
+    let entry = entry
         .map_err(|message| {
             let problem = operation(upgrade, &message);
             ReconcileError::step(StepKind::Journal, format!("{problem}; restore the ConfigMap from a backup, or delete it: the operator recreates it from the status of the active ClusterUpgrade"))
@@ -127,8 +131,8 @@ fn object(
     entry: &JournalEntry,
     version: Option<String>,
 ) -> Result<ConfigMap, ReconcileError> {
-    let text = serde_json::to_string_pretty(entry)
-        .map_err(|error| ReconcileError::step(StepKind::Journal, error))?;
+    let text =
+        format::JOURNAL.to_json(entry).map_err(|error| ReconcileError::step(StepKind::Journal, error))?;
     Ok(ConfigMap {
         metadata: ObjectMeta {
             name: Some(name(upgrade)),

@@ -1,6 +1,6 @@
 //! Converts API objects to the capacity types of the planner.
 
-use seedbed_crds::{HypervisorHostSpec, MachineResources};
+use seedbed_crds::{HypervisorHostSpec, MachineResources, MachineSize};
 use seedbed_hypervisor::HostInfo;
 use seedbed_planner::capacity::{HostCapacity, ResourceRequest};
 
@@ -15,11 +15,11 @@ pub fn host_capacity(info: &HostInfo, spec: &HypervisorHostSpec) -> HostCapacity
     }
 }
 
-/// Returns the memory of a machine and the size of all its disks.
-pub fn resource_request(machine: &MachineResources) -> ResourceRequest {
+/// Returns the memory of a machine with that size, and the size of all its disks.
+pub fn resource_request(machine: &MachineResources, size: &MachineSize) -> ResourceRequest {
     let extra = machine.extra_disks.iter().filter_map(|disk| disk.size.bytes());
     ResourceRequest {
-        memory_bytes: machine.memory.bytes().unwrap_or(0),
+        memory_bytes: size.memory_bytes(),
         disk_bytes: extra.fold(machine.disk.bytes().unwrap_or(0), u64::saturating_add),
     }
 }
@@ -34,7 +34,8 @@ mod tests {
     fn request_includes_extra_disks() {
         let disks = json!([{"name": "a", "size": "2Gi"}, {"name": "b", "size": "512Mi"}]);
         let machine = json!({"cpus": 2, "memory": "3Gi", "disk": "20Gi", "extraDisks": disks});
-        let request = resource_request(&serde_json::from_value(machine).unwrap());
+        let machine: MachineResources = serde_json::from_value(machine).unwrap();
+        let request = resource_request(&machine, &MachineSize::from(&machine));
         assert_eq!(request, ResourceRequest { memory_bytes: 3 << 30, disk_bytes: (22 << 30) + (512 << 20) });
     }
 }

@@ -29,6 +29,7 @@ pub fn as_wait(effect: &str, error: &ReconcileError) -> Option<Wait> {
         ReconcileError::Child(ChildClusterError::Refused { .. }) => (Reason::RequestRejected, false, false),
         ReconcileError::Child(_) => (Reason::ChildClusterUnreachable, false, true),
         ReconcileError::Api { .. } if error.is_permanent() => (Reason::RequestRejected, false, false),
+        ReconcileError::NewerFormat(_) => (Reason::OperatorOutdated, true, false),
         ReconcileError::Step { kind, .. } => match kind {
             StepKind::AddressesExhausted => (Reason::AddressesExhausted, true, false),
             StepKind::Allocations => (Reason::AllocationsUnusable, true, false),

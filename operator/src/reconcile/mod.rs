@@ -7,6 +7,7 @@ pub mod delete;
 pub mod failure;
 pub mod file_contents;
 pub mod finalizer;
+pub mod local_volumes;
 pub mod runner;
 pub mod status_writer;
 pub mod write_status;

@@ -57,8 +57,10 @@ impl ThrottledStatus for DevMachine {
         old.bootstrap != new.bootstrap
             // Other machines depend on what this one holds on the host.
             || old.provider_id != new.provider_id
-|| old.mac_address != new.mac_address
-|| old.restarted_at != new.restarted_at
+            || old.mac_address != new.mac_address
+            || old.size != new.size
+            || old.settings != new.settings
+            || old.restarted_at != new.restarted_at
             || old.shutdown_started_at != new.shutdown_started_at
             || old.drain_started_at != new.drain_started_at
             || summary_of(&old.conditions) != summary_of(&new.conditions)

@@ -11,7 +11,7 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
@@ -72,24 +72,23 @@ impl WriteTracker {
         finalizer::remove(client, object).await
     }
 
-    /// Removes an annotation. Fails with a conflict if the object changed since it was read, because the annotation
-    /// can have a new value.
-    pub async fn remove_annotation<K>(
+    /// Sets annotations, and removes those whose value is `null`. Fails with a conflict if the object changed since it was
+    /// read, because they can have new values.
+    pub async fn annotate<K>(
         &self,
         client: &Client,
         object: &K,
-        name: &str,
+        annotations: Value,
     ) -> Result<(), ReconcileError>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + Debug,
     {
         let api = Api::<K>::namespaced(client.clone(), &metadata::namespace(object));
-        let annotations = json!({name: null});
         let patch =
             json!({"metadata": {"resourceVersion": object.resource_version(), "annotations": annotations}});
         let written = api.patch(&object.name_any(), &PatchParams::default(), &Patch::Merge(&patch)).await;
         let written = written
-            .map_err(|e| ReconcileError::api(format!("{}: remove annotation {name}", describe(object)), e))?;
+            .map_err(|e| ReconcileError::api(format!("{}: change annotations", describe(object)), e))?;
         self.record_write(&written);
         Ok(())
     }

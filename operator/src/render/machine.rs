@@ -153,7 +153,7 @@ impl MachinePlan<'_> {
     }
 
     /// Returns the files of the cluster and the pool.
-    pub fn files(&self) -> impl Iterator<Item = &NodeFile> {
+    fn files(&self) -> impl Iterator<Item = &NodeFile> {
         self.object.spec.files.iter().chain(self.pool.into_iter().flat_map(|p| &p.spec.files))
     }
 

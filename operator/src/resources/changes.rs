@@ -29,6 +29,8 @@ pub fn of_machine(machine: &DevMachine) -> impl PartialEq + Send + use<> {
         machine.metadata.deletion_timestamp.clone(),
         machine.metadata.finalizers.clone(),
         status.and_then(|s| s.bootstrap.as_ref()).map(|b| b.phase),
+        status.map(|s| (s.size.clone(), s.settings.clone())),
+        machine.metadata.annotations.clone(),
         ready.map(|c| (c.status.clone(), c.reason.clone(), c.message.clone())),
     )
 }

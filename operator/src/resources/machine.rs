@@ -2,9 +2,11 @@
 
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{BootstrapPhase, BootstrapStatus, DevMachine, MachineRole};
+use seedbed_crds::{BootstrapPhase, BootstrapStatus, DevCluster, DevMachine, MachineRole, MachineSize};
 use seedbed_planner::allocation::Allocations;
+use seedbed_planner::format::{self, NewerFormat};
 use seedbed_planner::machine::is_last_attempt;
+use seedbed_planner::machine_template::{annotation, has_settings};
 use seedbed_planner::names;
 
 use crate::kube_ext::metadata;
@@ -90,4 +92,46 @@ pub fn lacks_capacity(machine: &DevMachine) -> bool {
 /// Returns true if the machine last found its cluster paused.
 pub fn is_paused(machine: &DevMachine) -> bool {
     machine.condition(condition::READY).is_some_and(|c| c.reason == Reason::Paused.as_str())
+}
+
+/// Returns the size that the machine's pool has given it since its creation.
+pub fn resized_to(machine: &DevMachine) -> Option<MachineSize> {
+    let size: MachineSize = serde_json::from_str(annotation(machine, names::SIZE_ANNOTATION)?).ok()?;
+    Some(MachineSize::new(size.cpus, size.memory.bytes()?))
+}
+
+/// Returns the processors and the memory that the machine should have.
+pub fn desired_size(machine: &DevMachine) -> MachineSize {
+    resized_to(machine).unwrap_or_else(|| MachineSize::from(&machine.spec.machine))
+}
+
+/// Returns the processors and the memory that the machine takes of its host. A machine without a domain is about to get those
+/// that it should have.
+pub fn current_size(machine: &DevMachine) -> MachineSize {
+    let reported = machine.status.as_ref().and_then(|status| status.size.clone());
+    reported.filter(|_| resized_to(machine).is_some()).unwrap_or_else(|| desired_size(machine))
+}
+
+/// Describes the machine if it lacks the cluster's SSH keys or settings of containerd.
+pub fn missing_settings(machine: &DevMachine, cluster: &DevCluster) -> Option<String> {
+    let update = machine.status.as_ref().and_then(|status| status.settings.as_ref());
+    (!has_settings(machine, cluster)).then(|| match update.and_then(|update| update.message.as_ref()) {
+        Some(log) => format!(
+            "updating spec.ssh and spec.containerd on {} failed and is repeated: {log}",
+            machine.name_any()
+        ),
+        None => format!("spec.ssh and spec.containerd have not reached {} yet", machine.name_any()),
+    })
+}
+
+/// Fails if a later version of the operator wrote one of the machine's hashes.
+pub fn check_format(machine: &DevMachine) -> Result<(), NewerFormat> {
+    let annotations =
+        [names::TEMPLATE_ANNOTATION, names::SETTINGS_ANNOTATION].map(|name| annotation(machine, name));
+    let update = machine.status.as_ref().and_then(|status| status.settings.as_ref());
+    let hashes = annotations.into_iter().flatten().chain(update.map(|update| update.hash.as_str()));
+    let what = metadata::describe(machine);
+    hashes
+        .chain([machine.spec.template_hash.as_str()])
+        .try_for_each(|hash| format::MACHINE_HASH.check_hash(&what, hash))
 }

@@ -76,6 +76,7 @@ impl Kinds {
             kind("", "v1", "Event", "events", true, false, false),
             kind("", "v1", "Namespace", "namespaces", false, true, false),
             kind("", "v1", "Node", "nodes", false, true, false),
+            kind("", "v1", "PersistentVolume", "persistentvolumes", false, true, false),
             kind("", "v1", "Pod", "pods", true, true, true),
             kind("", "v1", "Secret", "secrets", true, false, false),
             kind("", "v1", "ServiceAccount", "serviceaccounts", true, false, false),

@@ -154,6 +154,11 @@ impl Store {
         Ok(self.put(kind, object))
     }
 
+    /// Stores an object as it is, with its UID and status, as if etcd had always had it.
+    pub fn import(&mut self, kind: &Kind, object: Value) {
+        self.put(kind, object);
+    }
+
     /// Returns the object that [`Store::create`] would store.
     pub fn prepare_create(
         &self,

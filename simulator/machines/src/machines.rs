@@ -8,7 +8,7 @@ use std::time::Duration;
 use seedbed_guest_agent::simulated::{Identity, SimulatedGuest, StartedJob};
 use seedbed_hypervisor::DomainSpec;
 use seedbed_hypervisor::in_memory::{GuestRuntime, InMemoryHypervisor};
-use seedbed_kubeadm::etcd_recovery;
+use seedbed_kubeadm::{etcd_recovery, node_settings};
 
 use crate::cluster;
 use crate::control_plane::{ApiServerListener, Cluster};
@@ -300,6 +300,11 @@ impl SimulatedMachines {
             Some(script) => self.start_upgrade(boot, token, script, fails),
             None if job.script.starts_with(etcd_recovery::FIRST_LINE) => {
                 self.rebuild_etcd(boot, token, fails);
+            }
+            None if job.script.starts_with(node_settings::FIRST_LINE) => {
+                self.after(self.timing().snapshot, move |machines| {
+                    machines.with_disk(&boot, |disk| disk.os.finish_job(&token, i32::from(fails)));
+                });
             }
             None => self.start_bootstrap(boot, job, fails),
         }

@@ -120,6 +120,7 @@ matrix! {
     recover_etcd: LOST_QUORUM;
     replace_unhealthy_machine: UNHEALTHY_MACHINE;
     stop_disconnect_and_restart_machine: OUTAGES;
+    update_machines_in_place: IN_PLACE;
     upgrade_cluster: UPGRADE;
     revert_version_change: REVERTED_VERSION;
     revert_to_disk_snapshot: DAMAGED_SNAPSHOT;

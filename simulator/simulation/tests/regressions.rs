@@ -7,6 +7,10 @@
 mod allocations;
 #[path = "regressions/hosts.rs"]
 mod hosts;
+#[path = "regressions/in_place.rs"]
+mod in_place;
+#[path = "regressions/local_volumes.rs"]
+mod local_volumes;
 #[path = "regressions/lost_machines.rs"]
 mod lost_machines;
 #[path = "regressions/node_cidrs.rs"]
@@ -204,6 +208,11 @@ async fn ready_with(env: &Environment, workers: u64) {
     create_cluster(env, workers);
     let last = format!("demo-workers-{}", workers - 1);
     until(env, "Ready", async |env| is_ready(env, "DevCluster", "demo") && has_node(env, &last)).await;
+}
+
+/// Returns the UIDs of all machines.
+fn uids(env: &Environment) -> Vec<Value> {
+    env.list("DevMachine").iter().map(|machine| machine["metadata"]["uid"].clone()).collect()
 }
 
 /// Removes the fields that the server sets, so that the object can be created again.

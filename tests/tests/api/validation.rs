@@ -932,11 +932,11 @@ async fn changed_initialized_cluster(ctx: TestContext) {
         (json!({"hostRef": {"name": "other"}}), "spec.hostRef cannot be changed"),
         (
             json!({"controlPlane": {"machine": {"memory": "4Gi"}}}),
-            "of spec.controlPlane, only replicas and recoverFrom can be changed",
+            "of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed",
         ),
         (
             json!({"controlPlane": {"machine": {"extraDisks": [{"name": "a", "size": "1Gi"}]}}}),
-            "of spec.controlPlane, only replicas and recoverFrom can be changed",
+            "of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed",
         ),
         (json!({"network": {"podCIDR": "10.248.0.0/16"}}), "spec.network cannot be changed"),
         (json!({"cni": {"type": "None"}}), "spec.cni.type cannot be changed"),

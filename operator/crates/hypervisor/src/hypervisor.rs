@@ -145,6 +145,25 @@ pub trait Hypervisor: Send + Sync + 'static {
         self.call(HostRequest::DefineDomain { spec: spec.clone() }).await.map(drop)
     }
 
+    /// Gives a domain that is off other processors and memory. The rest of its definition stays, such as the kernel that belongs
+    /// to its disk.
+    async fn resize_domain(
+        &self,
+        name: &str,
+        owner: &Owner,
+        cpus: u32,
+        memory_bytes: u64,
+    ) -> Result<(), HypervisorError> {
+        self.call(HostRequest::ResizeDomain {
+            name: name.to_owned(),
+            owner: owner.clone(),
+            cpus,
+            memory_bytes,
+        })
+        .await
+        .map(drop)
+    }
+
     /// Starts the domain, or resumes it if it is suspended. Succeeds if it is running. Destroys a crashed domain
     /// first; as a separate call, that could hit a guest that was restarted in the meantime.
     async fn start_domain(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {

@@ -89,6 +89,7 @@ impl<'a> From<&'a HostRequest> for Call<'a> {
                 detail: spec.uuid.to_string().into(),
                 ..write_call("define_domain", &spec.name, Some(&spec.owner))
             },
+            HostRequest::ResizeDomain { name, owner, .. } => write_call("resize_domain", name, Some(owner)),
             HostRequest::StartDomain { name, owner } => write_call("start_domain", name, Some(owner)),
             HostRequest::ShutdownDomain { name, owner } => write_call("shutdown_domain", name, Some(owner)),
             HostRequest::SuspendDomain { name, owner } => write_call("suspend_domain", name, Some(owner)),

@@ -60,6 +60,12 @@ pub enum HostRequest {
     DefineDomain {
         spec: DomainSpec,
     },
+    ResizeDomain {
+        name: String,
+        owner: Owner,
+        cpus: u32,
+        memory_bytes: u64,
+    },
     StartDomain {
         name: String,
         owner: Owner,
@@ -164,6 +170,7 @@ impl HostRequest {
             Self::UploadVolume { name, .. } => format!("upload volume {name}"),
             Self::DeleteVolume { name } => format!("delete volume {name}"),
             Self::DefineDomain { spec } => format!("define domain {}", spec.name),
+            Self::ResizeDomain { name, .. } => format!("resize domain {name}"),
             Self::StartDomain { name, .. } => format!("start domain {name}"),
             Self::ShutdownDomain { name, .. } => format!("shut domain {name} down"),
             Self::SuspendDomain { name, .. } => format!("suspend domain {name}"),

@@ -13,7 +13,7 @@ pub(crate) const REGISTRY_HOSTS_DIR: &str = "/etc/containerd/certs.d";
 pub(crate) const TRUSTED_CAS_DIR: &str = "/usr/local/share/ca-certificates";
 
 /// The systemd drop-in that sets the proxy. A file of the user whose name sorts later can replace it.
-const PROXY_DROP_IN: &str = "/etc/systemd/system/containerd.service.d/40-seedbed-proxy.conf";
+pub(crate) const PROXY_DROP_IN: &str = "/etc/systemd/system/containerd.service.d/40-seedbed-proxy.conf";
 
 /// A setting for containerd is invalid.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]

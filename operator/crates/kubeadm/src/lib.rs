@@ -12,6 +12,7 @@
 //! | [`cloudinit`] | cloud-init user data and metadata, and the CIDATA disk image |
 //! | [`containerd`] | registry mirrors and trusted certificate authorities |
 //! | [`job`] | scripts that turn a guest into a node, and their files, such as the configuration of keepalived |
+//! | [`node_settings`] | the script that gives a running node other SSH keys and settings of containerd |
 //! | [`upgrade`] | scripts that upgrade a node or roll it back |
 //! | [`etcd_recovery`] | the script that rebuilds etcd from one member |
 
@@ -22,6 +23,7 @@ pub mod containerd;
 mod drop_in;
 pub mod etcd_recovery;
 pub mod job;
+pub mod node_settings;
 pub mod patch;
 pub mod timing;
 pub mod upgrade;

@@ -1,6 +1,7 @@
 //! Measures how long decisions take.
 #![allow(missing_docs)]
 
+use std::collections::BTreeSet;
 use std::hint::black_box;
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -25,6 +26,7 @@ fn ready() -> MachineObservation {
         desired_connection: NetworkConnection::Connected,
         restart: None,
         shutdown: Shutdown::NotStarted,
+        resize: None,
         control_plane_missing: false,
         capacity: Observed::Known(Ok(())),
         release: Observed::Known(Ok(())),
@@ -55,6 +57,7 @@ fn ready() -> MachineObservation {
             message: String::new(),
             settings_applied: true,
             cordoned: false,
+            cordoned_for_resize: false,
         })),
     }
 }
@@ -74,13 +77,16 @@ fn pools(c: &mut Criterion) {
                 name: format!("demo-workers-{index}"),
                 index: Some(index),
                 up_to_date: index % 2 == 0,
+                protected: false,
+                size: node_pool::Size::Current,
+                has_outage: false,
                 ready: index % 3 != 0,
                 deletion: DeletionProgress::NotStarted,
             })
             .collect();
         let rollout = Rollout::resolve(&IntOrPercent::Int(1), &IntOrPercent::Int(0), count);
         group.bench_with_input(BenchmarkId::from_parameter(count), &machines, |b, machines| {
-            b.iter(|| node_pool::decide(count, rollout, black_box(machines)));
+            b.iter(|| node_pool::decide(count, rollout, black_box(machines), &BTreeSet::new()));
         });
     }
     group.finish();

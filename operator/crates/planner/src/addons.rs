@@ -3,6 +3,12 @@
 //! A Job installs one add-on with one version of its settings. Its record stays in the cluster, so that the cluster itself
 //! says what is installed, even after a snapshot was restored.
 
+use seedbed_crds::DevClusterSpec;
+use serde_json::{Value, json};
+
+use crate::names::addon_revision;
+use crate::pod_network;
+use crate::upgrade::Version;
 use crate::upgrade::execution::ChildJobState;
 
 /// The revision of a Job that removes an add-on.
@@ -34,6 +40,25 @@ impl DesiredAddon {
     fn is_release_of(&self, job: &AddonJob) -> bool {
         job.addon == self.name && job.namespace == self.namespace
     }
+}
+
+/// Returns the add-ons of a cluster that runs this version, after the pod network.
+///
+/// A revision of version 1 is a digest of the settings' JSON. If the serialization of the API's types changes, every add-on is
+/// installed again; `tests/released.rs` pins it.
+pub fn desired(cluster: &DevClusterSpec, version: Version) -> Vec<DesiredAddon> {
+    let cni = &cluster.cni;
+    // A later operator may install another version of the chart, but not because of that alone.
+    let network = pod_network::release(cni.type_).map(|release| (release, json!(cni), true));
+    let addons = cluster.addons.iter();
+    let addons = addons.map(|addon| ((addon.name.as_str(), addon.release_namespace()), json!(addon), false));
+    let desired = |((name, namespace), settings, is_network): ((&str, &str), Value, bool)| DesiredAddon {
+        name: name.to_owned(),
+        namespace: namespace.to_owned(),
+        revision: addon_revision(&settings.to_string(), version.minor),
+        is_network,
+    };
+    network.into_iter().chain(addons).map(desired).collect()
 }
 
 /// A Job in the cluster.

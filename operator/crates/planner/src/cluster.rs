@@ -1,12 +1,14 @@
 //! Decides the next effect on a cluster: its allocations, network, certificates, control plane machine and
 //! upgrades.
 
+use std::collections::BTreeSet;
+
 use seedbed_crds::conditions::Reason;
 use seedbed_mutations::mutation;
 
 use crate::Observed;
 use crate::control_plane;
-use crate::decision::{self, RequeueHint, stalled, unknown, wait};
+use crate::decision::{self, RequeueHint, Wait, stalled, unknown, wait};
 use crate::etcd_recovery::Step;
 use crate::health_check::Verdict;
 use crate::upgrade::version_target::VersionDecision;
@@ -27,6 +29,8 @@ pub struct ControlPlaneMachine {
     pub bootstrapped: bool,
     /// Whether the machine is Ready.
     pub ready: bool,
+    /// Why the machine must not be deleted. Only observed while there are too many.
+    pub protection: Option<Wait>,
 }
 
 /// The observed state of a cluster that is not being deleted.
@@ -336,7 +340,12 @@ fn decide_maintenance(observed: &ClusterObservation) -> Decision {
     // The steps of an upgrade name the machines. One that has not started waits for these changes.
     if !observed.upgrading
         && observed.initialized
-        && control_plane::next_change(observed.desired_control_planes, &observed.control_planes).is_some()
+        && control_plane::next_change(
+            observed.desired_control_planes,
+            &observed.control_planes,
+            &BTreeSet::new(),
+        )
+        .is_some()
     {
         return Decision::Run(Effect::ScaleControlPlane);
     }
@@ -355,7 +364,8 @@ fn decide_maintenance(observed: &ClusterObservation) -> Decision {
         _ if !observed.expired_upgrades.is_empty() => return Decision::Run(Effect::DeleteUpgrades),
         _ => {}
     }
-    Decision::Done
+    let protection = control_plane::protection(observed.desired_control_planes, &observed.control_planes);
+    protection.filter(|_| !observed.upgrading).cloned().map_or(Decision::Done, Decision::Wait)
 }
 
 /// Decides the next step if certificate authorities are missing. A control plane that was started with the
@@ -449,7 +459,6 @@ pub fn decide_deletion(observed: &ClusterDeletion) -> Decision {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decision::Wait;
 
     fn new_cluster() -> ClusterObservation {
         ClusterObservation {
@@ -489,6 +498,7 @@ mod tests {
             kubeadm_started,
             bootstrapped: false,
             ready: false,
+            protection: None,
         }
     }
 

@@ -173,6 +173,20 @@ pub fn merge_conditions(
     merged
 }
 
+/// Returns the conditions with these updates. All others stay as they are.
+pub fn update_conditions(
+    old: &[Condition],
+    updates: Vec<ConditionUpdate>,
+    generation: Option<i64>,
+    now: Timestamp,
+) -> Vec<Condition> {
+    let mut conditions = merge_conditions(old, updates, generation, now);
+    let others: Vec<_> =
+        old.iter().filter(|old| conditions.iter().all(|new| new.type_ != old.type_)).cloned().collect();
+    conditions.extend(others);
+    conditions
+}
+
 fn truncate(mut text: String, bytes: usize) -> String {
     if text.len() > bytes {
         let mut end = bytes;

@@ -1,6 +1,9 @@
 //! Decides how the number of control plane machines changes: one machine at a time, and never while another one is missing.
 
+use std::collections::BTreeSet;
+
 use crate::cluster::ControlPlaneMachine;
+use crate::decision::Wait;
 
 /// The next change of the control plane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,32 +17,53 @@ pub enum Change {
 /// Returns the next change of an initialized control plane, or `None` if the number is right or another machine has to become
 /// Ready or disappear first.
 ///
-/// etcd loses its quorum if half of its members are missing. Each change therefore requires that all other machines work.
-pub fn next_change(desired: usize, machines: &[ControlPlaneMachine]) -> Option<Change> {
+/// etcd loses its quorum if half of its members are missing. Each change therefore requires that all other machines work. A new machine
+/// gets none of the `reserved` indices.
+pub fn next_change(
+    desired: usize,
+    machines: &[ControlPlaneMachine],
+    reserved: &BTreeSet<u32>,
+) -> Option<Change> {
     if machines.iter().any(|machine| machine.deleting) {
         return None;
     }
     let is_missing = |machine: &&ControlPlaneMachine| !machine.ready;
     let missing = machines.iter().filter(is_missing).count();
     if machines.len() < desired {
-        let is_free = |index: &u32| machines.iter().all(|machine| machine.index != *index);
+        let is_free =
+            |index: &u32| !reserved.contains(index) && machines.iter().all(|machine| machine.index != *index);
         let index = (0..=u32::MAX).find(is_free).filter(|_| missing == 0);
         return index.map(Change::Create);
     }
-    if machines.len() == desired || missing > 1 {
+    if machines.len() == desired || missing > 1 || protection(desired, machines).is_some() {
         return None;
     }
-    let surplus = machines.iter().find(is_missing).or(machines.iter().max_by_key(|machine| machine.index))?;
-    Some(Change::Delete(surplus.index))
+    let last =
+        machines.iter().filter(|machine| machine.protection.is_none()).max_by_key(|machine| machine.index);
+    Some(Change::Delete(machines.iter().find(is_missing).or(last)?.index))
+}
+
+/// Returns why volumes keep the control plane from shrinking. It does not shrink halfway: an even number of members fails more
+/// often than the number above it.
+pub fn protection(desired: usize, machines: &[ControlPlaneMachine]) -> Option<&Wait> {
+    if machines.len() <= desired || machines.iter().any(|machine| machine.deleting) {
+        return None;
+    }
+    let protected = || machines.iter().filter(|machine| machine.protection.is_some());
+    // A machine that is not Ready has to be deleted first, or etcd loses its quorum.
+    let blocking = protected().find(|machine| !machine.ready).or_else(|| protected().nth(desired));
+    blocking?.protection.as_ref()
 }
 
 #[cfg(test)]
 mod tests {
     use rstest::rstest;
+    use seedbed_crds::conditions::Reason;
 
     use super::*;
 
-    /// Returns one machine for each character: `r` is Ready, `n` is not, `d` is being deleted, and `-` does not exist.
+    /// Returns one machine for each character: `r` is Ready, `n` is not, `d` is being deleted, and `-` does not exist. Upper
+    /// case holds volumes.
     fn machines(states: &str) -> Vec<ControlPlaneMachine> {
         let existing = states.chars().zip(0..).filter(|(state, _)| *state != '-');
         existing
@@ -49,7 +73,8 @@ mod tests {
                 deleting: state == 'd',
                 kubeadm_started: true,
                 bootstrapped: true,
-                ready: state == 'r',
+                ready: state.eq_ignore_ascii_case(&'r'),
+                protection: state.is_uppercase().then(|| Wait::new(Reason::LocalVolumesProtected, "")),
             })
             .collect()
     }
@@ -66,7 +91,10 @@ mod tests {
     #[case::keeps_what_has_no_quorum("rnn", 1, None)]
     #[case::never_removes_two("rdr", 1, None)]
     #[case::keeps_a_broken_one_that_is_needed("rnr", 3, None)]
+    #[case::keeps_the_one_with_volumes("rrR", 1, Some(Change::Delete(1)))]
+    #[case::does_not_shrink_halfway("rRR", 1, None)]
+    #[case::keeps_a_broken_one_with_volumes("rrN", 1, None)]
     fn control_plane(#[case] states: &str, #[case] desired: usize, #[case] expected: Option<Change>) {
-        assert_eq!(next_change(desired, &machines(states)), expected);
+        assert_eq!(next_change(desired, &machines(states), &BTreeSet::new()), expected);
     }
 }

@@ -53,6 +53,8 @@ pub struct RecoveryObservation {
     pub job: Observed<Job>,
     /// The end of the log of a job that failed.
     pub job_log: Option<String>,
+    /// Why one of the fenced machines must not be deleted.
+    pub protection: Option<Wait>,
 }
 
 /// The next step for a control plane without a quorum.
@@ -144,7 +146,12 @@ fn finish(observed: &RecoveryObservation, recovery: &Recovery) -> Option<Step> {
     let (fenced, kept): (Vec<_>, Vec<_>) =
         observed.members.iter().cloned().partition(|member| recovery.fenced.contains(&member.uid));
     if fenced.iter().any(|member| !member.deleting) {
-        return Some(Step::DeleteFenced);
+        return Some(match &observed.protection {
+            None => Step::DeleteFenced,
+            // The API server is still starting.
+            Some(wait) if wait.unknown => progress(wait.message.clone()),
+            Some(wait) => Step::Wait(wait.clone()),
+        });
     }
     if fenced.is_empty() && observed.requested.as_ref() != Some(&recovery.from) {
         return Some(Step::Record(None));
@@ -200,6 +207,7 @@ mod tests {
             fenced_are_off: Observed::Known(false),
             job: Observed::Known(Job::NotStarted),
             job_log: None,
+            protection: None,
         };
         if let Some(Step::Record(recovery)) = next_step(&observed) {
             observed.recovery = recovery;

@@ -19,6 +19,8 @@ pub struct CheckedMachine {
     pub deleting: bool,
     /// Whether the machine's disk no longer exists.
     pub lost: bool,
+    /// Why the machine must not be deleted.
+    pub protection: Option<String>,
     /// How long the machine has been running without a Ready node. `None` if its node is Ready or unknown, and if a user
     /// halted, suspended or isolated the machine.
     pub not_ready_for: Option<SignedDuration>,
@@ -64,6 +66,7 @@ pub fn check(settings: Option<&MachineHealthCheck>, machines: &[CheckedMachine])
         ));
     }
     let is_replaceable = |machine: &CheckedMachine| match (machine.control_plane, machine.lost) {
+        _ if machine.protection.is_some() => false,
         (false, _) => true,
         (true, false) => keeps_quorum(machines),
         (true, true) => can_drop_lost_member(machines),
@@ -71,6 +74,9 @@ pub fn check(settings: Option<&MachineHealthCheck>, machines: &[CheckedMachine])
     match unhealthy.iter().find(|machine| is_replaceable(machine)) {
         Some(machine) if machine.lost => Verdict::Lost(machine.name.clone()),
         Some(machine) => Verdict::Replace(machine.name.clone()),
+        None if let Some(why) = unhealthy.iter().find_map(|machine| machine.protection.clone()) => {
+            Verdict::Blocked(why)
+        }
         None => Verdict::Blocked(format!(
             "the operator does not replace {} until a majority of the control planes is Ready and none is being deleted",
             names()
@@ -111,6 +117,7 @@ mod tests {
             ready: matches!(state.to_ascii_lowercase(), 'r' | 'o'),
             deleting: state.eq_ignore_ascii_case(&'d'),
             lost: state.eq_ignore_ascii_case(&'x'),
+            protection: None,
             not_ready_for: match state.to_ascii_lowercase() {
                 'n' | 'd' | 'o' => Some(SignedDuration::from_mins(10)),
                 's' => Some(SignedDuration::from_mins(1)),

@@ -14,8 +14,10 @@ pub mod decision;
 pub mod effect;
 pub mod etcd;
 pub mod etcd_recovery;
+pub mod format;
 pub mod health_check;
 pub mod ipam;
+pub mod local_volumes;
 pub mod machine;
 pub mod machine_template;
 pub mod names;
@@ -33,6 +35,7 @@ use effect::Effect;
 pub fn all_effects() -> Vec<(&'static str, &'static str)> {
     let mut all = names(cluster::Effect::ALL);
     all.extend(names(machine::Effect::ALL));
+    all.extend(names(machine::settings::Effect::ALL));
     all.extend(names(node_pool::Effect::ALL));
     all.extend(names(effect::HostEffect::ALL));
     all.extend(names(effect::ReleaseEffect::ALL));

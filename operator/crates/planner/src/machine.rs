@@ -5,6 +5,8 @@
 //! Deletion is the same in reverse.
 
 mod power;
+mod resize;
+pub mod settings;
 
 use std::net::Ipv4Addr;
 
@@ -16,6 +18,7 @@ use crate::Observed;
 use crate::decision::{self, RequeueHint, stalled, unknown, wait};
 use crate::etcd::Membership;
 pub use power::{Outage, Restart, Shutdown};
+pub use resize::Resize;
 
 /// How many times kubeadm fails on a machine before it needs the user.
 const MAX_ATTEMPTS: i32 = 3;
@@ -126,6 +129,7 @@ pub enum ControlPlane {
 
 /// The machine's node in the child cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct Node {
     /// Whether the node is Ready.
     pub ready: bool,
@@ -135,6 +139,8 @@ pub struct Node {
     pub settings_applied: bool,
     /// Whether the node is cordoned.
     pub cordoned: bool,
+    /// Whether the operator cordoned the node to resize its machine.
+    pub cordoned_for_resize: bool,
 }
 
 /// The progress of a drain.
@@ -164,10 +170,12 @@ pub struct MachineObservation {
     pub restart: Option<Restart>,
     /// The progress of the guest's shutdown.
     pub shutdown: Shutdown,
+    /// The progress towards other processors or memory; none if the domain has those that it should.
+    pub resize: Option<Resize>,
     /// Whether the machine is a worker without an address, and its cluster has no control plane machine.
     pub control_plane_missing: bool,
-    /// Whether the host has capacity for the machine, if it has no address yet. The error contains the
-    /// numbers.
+    /// Whether the host has capacity for the machine, if it has no address yet or is to be resized. The error
+    /// contains the numbers.
     pub capacity: Observed<Result<(), String>>,
     /// Whether all files of the release are on the host. The error says what is missing.
     pub release: Observed<Result<(), String>>,
@@ -258,6 +266,12 @@ crate::effect::effects! {
         RecordFailure => "recording that kubeadm failed",
         /// Apply the labels and the pod CIDR to the node.
         ApplyNodeSettings => "applying labels and pod CIDR to the node",
+        /// Cordon the node until its machine is resized.
+        CordonForResize => "cordoning the node for a restart",
+        /// Give the libvirt domain, which is off, other processors and memory.
+        ResizeDomain => "resizing the machine",
+        /// Uncordon the node after the restart.
+        UncordonAfterResize => "uncordoning the node",
         /// Cordon the node.
         Cordon => "cordoning the node",
         /// Evict the pods from the node.
@@ -491,7 +505,9 @@ fn decide_node(observed: &MachineObservation) -> Decision {
             wait(Reason::NodeNotRegistered, "waiting for the kubelet to register the node", RequeueHint::Soon)
         }
         Some(node) if !node.settings_applied => Decision::Run(Effect::ApplyNodeSettings),
+        Some(node) if let Some(resize) = &observed.resize => resize::decide_running(observed, resize, node),
         Some(node) if !node.ready => wait(Reason::NodeNotReady, node.message.clone(), RequeueHint::Soon),
+        Some(node) if node.cordoned_for_resize => Decision::Run(Effect::UncordonAfterResize),
         Some(_) => Decision::Done,
     }
 }
@@ -651,7 +667,10 @@ impl Effect {
     /// Returns true if the result is not visible at once: a watch has to report it, or pods need time to
     /// stop. A reconcile that runs earlier would execute the effect again.
     pub fn completes_asynchronously(self) -> bool {
-        matches!(self, Self::ApplyNodeSettings | Self::Evict)
+        matches!(
+            self,
+            Self::ApplyNodeSettings | Self::Evict | Self::CordonForResize | Self::UncordonAfterResize
+        )
     }
 }
 

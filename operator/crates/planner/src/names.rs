@@ -34,6 +34,12 @@ pub const GENERATION_ANNOTATION: &str = "seedbed.dev/for-generation";
 pub const RESTART_ANNOTATION: &str = "seedbed.dev/restart";
 /// Value of that annotation that cuts the power. With any other value, the guest shuts down first.
 pub const POWER_CUT: &str = "PowerCut";
+/// Annotation of a machine with the hash of the settings that only a new machine can get.
+pub const TEMPLATE_ANNOTATION: &str = "seedbed.dev/template-hash";
+/// Annotation of a machine with the hash of the SSH keys and the settings of containerd with which it was created.
+pub const SETTINGS_ANNOTATION: &str = "seedbed.dev/initial-settings-hash";
+/// Annotation with which a pool gives a machine other processors or memory than it was created with.
+pub const SIZE_ANNOTATION: &str = "seedbed.dev/size";
 /// Finalizer of every object whose deletion requires a clean-up on a host.
 pub const FINALIZER: &str = "seedbed.dev/cleanup";
 

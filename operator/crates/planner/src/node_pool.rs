@@ -1,4 +1,4 @@
-//! Decides which machines of a node pool to create and to delete.
+//! Decides which machines of a node pool to create, to resize and to delete.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +14,8 @@ crate::effect::effects! {
         CreateMachine => "creating a worker",
         /// Delete the `DevMachine` of a worker.
         DeleteMachine => "deleting a worker",
+        /// Give a worker the pool's processors and memory.
+        ResizeMachine => "resizing a worker",
         /// Remove the finalizer.
         RemoveFinalizer => "removing the finalizer",
     }
@@ -21,17 +23,35 @@ crate::effect::effects! {
 
 /// An observed machine of a pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct PoolMachine {
     /// The name of the machine.
     pub name: String,
     /// The index in the machine's name, or `None` if the name does not start with the pool's.
     pub index: Option<u32>,
-    /// Whether the machine matches the current template.
+    /// Whether the machine can get the current template without being replaced.
     pub up_to_date: bool,
+    /// Whether the machine must not be deleted, because it holds volumes or might do so.
+    pub protected: bool,
+    /// Whether the machine has the pool's processors and memory.
+    pub size: Size,
+    /// Whether a user halted, suspended or isolated the machine.
+    pub has_outage: bool,
     /// Whether the node is Ready.
     pub ready: bool,
     /// Whether the machine is being deleted.
     pub deletion: DeletionProgress,
+}
+
+/// How far a machine is from the processors and the memory of its pool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Size {
+    /// The machine has them.
+    Current,
+    /// The machine was not given them yet.
+    Outdated,
+    /// The machine was given a size that it does not have yet. `true` if that is still the pool's.
+    Changing(bool),
 }
 
 /// The progress of a machine's deletion.
@@ -79,21 +99,25 @@ pub(crate) fn resolve(value: &IntOrPercent, of: u32, up: bool) -> u32 {
     }
 }
 
-/// The machines to create and to delete.
+/// The machines to create, to resize and to delete.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PoolPlan {
     /// The indices of the machines to create.
     pub create: Vec<u32>,
     /// The names of the machines to delete.
     pub delete: Vec<String>,
+    /// The names of the machines that get the pool's processors and memory now.
+    pub resize: Vec<String>,
+    /// The names of the machines that would be deleted if they were not protected.
+    pub kept: Vec<String>,
     /// The name of the upgrade that has to finish before the pool creates more machines.
     pub blocked_by_upgrade: Option<String>,
 }
 
 impl PoolPlan {
-    /// Returns true if there are machines to create or to delete.
+    /// Returns true if there are machines to create, to resize or to delete.
     pub fn has_changes(&self) -> bool {
-        !self.create.is_empty() || !self.delete.is_empty()
+        !self.create.is_empty() || !self.delete.is_empty() || !self.resize.is_empty()
     }
 }
 
@@ -101,18 +125,24 @@ impl PoolPlan {
 ///
 /// Machines that are being deleted count against the surge, because they still use the host. A machine that
 /// is not Ready can always be replaced, because no workload depends on it. A machine with an unconfirmed
-/// deletion is always deleted: if the pool deleted another one instead, it could lose both.
-pub fn decide(replicas: u32, strategy: Rollout, machines: &[PoolMachine]) -> PoolPlan {
+/// deletion is always deleted: if the pool deleted another one instead, it could lose both. A protected machine
+/// counts as one of `replicas` even if it is outdated. New machines get none of the `reserved` indices.
+pub fn decide(
+    replicas: u32,
+    strategy: Rollout,
+    machines: &[PoolMachine],
+    reserved: &BTreeSet<u32>,
+) -> PoolPlan {
     let remaining: Vec<&PoolMachine> =
         machines.iter().filter(|m| m.deletion == DeletionProgress::NotStarted).collect();
     let (current, outdated): (Vec<&PoolMachine>, Vec<&PoolMachine>) =
-        remaining.iter().partition(|m| m.up_to_date);
+        remaining.iter().partition(|m| m.up_to_date || m.protected);
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
 
     let missing = replicas.saturating_sub(count(current.len()));
     let existing = if mutation!(IgnoreDeleting) { remaining.len() } else { machines.len() };
     let room = (replicas + strategy.max_surge).saturating_sub(count(existing));
-    let create = free_indices(machines, missing.min(room));
+    let create = free_indices(machines, reserved, missing.min(room));
 
     let mut ready = count(remaining.iter().filter(|m| m.ready).count());
     let floor = replicas.saturating_sub(strategy.max_unavailable);
@@ -140,22 +170,35 @@ pub fn decide(replicas: u32, strategy: Rollout, machines: &[PoolMachine]) -> Poo
         delete.push(machine.name.clone());
     }
 
-    let mut too_many = count(current.len()).saturating_sub(replicas);
+    let too_many = current.len().saturating_sub(replicas as usize);
     let mut candidates = current;
-    candidates.sort_by_key(|m| (m.ready, std::cmp::Reverse(m.index)));
-    for machine in candidates {
-        if too_many == 0 {
-            break;
+    candidates.sort_by_key(|m| (m.protected, m.up_to_date, m.ready, std::cmp::Reverse(m.index)));
+    let mut kept = Vec::new();
+    for (position, machine) in candidates.into_iter().enumerate() {
+        if position < too_many || !machine.up_to_date {
+            if machine.protected { &mut kept } else { &mut delete }.push(machine.name.clone());
         }
-        too_many -= 1;
-        delete.push(machine.name.clone());
     }
-    PoolPlan { create, delete, blocked_by_upgrade: None }
+    // One kind of change at a time, because each counts the Ready machines for itself.
+    let resize = if delete.is_empty() { to_resize(strategy, &remaining) } else { Vec::new() };
+    PoolPlan { create, delete, resize, kept, blocked_by_upgrade: None }
 }
 
-fn free_indices(machines: &[PoolMachine], count: u32) -> Vec<u32> {
+/// Returns the machines that get the pool's size now. A restart has no surge, so at least one machine has to be unavailable. A
+/// machine that is unavailable already costs nothing, and one that is about to be replaced needs no restart.
+fn to_resize(strategy: Rollout, machines: &[&PoolMachine]) -> Vec<String> {
+    let is_available = |m: &PoolMachine| m.ready && !matches!(m.size, Size::Changing(_));
+    let unavailable = machines.iter().filter(|m| !is_available(m) && !m.has_outage).count();
+    let room = (strategy.max_unavailable.max(1) as usize).saturating_sub(unavailable);
+    let needs_size = |m: &&PoolMachine| matches!(m.size, Size::Outdated | Size::Changing(false));
+    let candidates = machines.iter().copied().filter(needs_size).filter(|m| m.up_to_date || m.protected);
+    let (available, others): (Vec<_>, Vec<_>) = candidates.partition(|m| is_available(m));
+    others.into_iter().chain(available.into_iter().take(room)).map(|m| m.name.clone()).collect()
+}
+
+fn free_indices(machines: &[PoolMachine], reserved: &BTreeSet<u32>, count: u32) -> Vec<u32> {
     let taken: BTreeSet<u32> = machines.iter().filter_map(|m| m.index).collect();
-    (0u32..).filter(|i| !taken.contains(i)).take(count as usize).collect()
+    (0u32..).filter(|i| !taken.contains(i) && !reserved.contains(i)).take(count as usize).collect()
 }
 
 #[cfg(test)]
@@ -169,9 +212,16 @@ mod tests {
             name: format!("w-{index}"),
             index: Some(index),
             up_to_date,
+            protected: false,
+            size: Size::Current,
+            has_outage: false,
             ready,
             deletion: DeletionProgress::NotStarted,
         }
+    }
+
+    fn decide(replicas: u32, strategy: Rollout, machines: &[PoolMachine]) -> PoolPlan {
+        super::decide(replicas, strategy, machines, &BTreeSet::new())
     }
 
     const SURGE_ONE: Rollout = Rollout { max_surge: 1, max_unavailable: 0 };
@@ -203,14 +253,14 @@ mod tests {
         let old = [machine(0, false, true), machine(1, false, true)];
         assert_eq!(
             decide(2, SURGE_ONE, &old),
-            PoolPlan { create: vec![2], delete: vec![], blocked_by_upgrade: None }
+            PoolPlan { create: vec![2], delete: vec![], ..PoolPlan::default() }
         );
         let booting = [old[0].clone(), old[1].clone(), machine(2, true, false)];
         assert_eq!(decide(2, SURGE_ONE, &booting), PoolPlan::default());
         let booted = [old[0].clone(), old[1].clone(), machine(2, true, true)];
         assert_eq!(
             decide(2, SURGE_ONE, &booted),
-            PoolPlan { create: vec![], delete: vec!["w-1".into()], blocked_by_upgrade: None }
+            PoolPlan { create: vec![], delete: vec!["w-1".into()], ..PoolPlan::default() }
         );
     }
 
@@ -220,7 +270,7 @@ mod tests {
         let old = [machine(0, false, true), machine(1, false, true)];
         assert_eq!(
             decide(2, strategy, &old),
-            PoolPlan { create: vec![], delete: vec!["w-1".into()], blocked_by_upgrade: None }
+            PoolPlan { create: vec![], delete: vec!["w-1".into()], ..PoolPlan::default() }
         );
         let mut deleting = old.clone();
         deleting[1].deletion = DeletionProgress::Started;
@@ -241,7 +291,36 @@ mod tests {
         assert_eq!(of("0%", "10%", 5), Rollout { max_surge: 0, max_unavailable: 1 });
     }
 
+    #[test]
+    fn restarts_stay_within_max_unavailable() {
+        let mut all =
+            [0, 1, 2].map(|index| PoolMachine { size: Size::Outdated, ..machine(index, true, true) });
+        assert_eq!(decide(3, SURGE_ONE, &all).resize, ["w-0"]);
+        assert_eq!(decide(3, Rollout { max_surge: 0, max_unavailable: 2 }, &all).resize, ["w-0", "w-1"]);
+        all[0].size = Size::Changing(true);
+        assert_eq!(decide(3, SURGE_ONE, &all), PoolPlan::default());
+        all[0].size = Size::Changing(false);
+        assert_eq!(decide(3, SURGE_ONE, &all).resize, ["w-0"]);
+        all[0] = machine(0, true, false);
+        assert_eq!(decide(3, SURGE_ONE, &all), PoolPlan::default(), "its node is not back yet");
+    }
+
     proptest! {
+        #[test]
+        fn protected_machine_is_never_deleted(
+            replicas in 0u32..6,
+            unavailable in 0u32..3,
+            states in proptest::collection::vec(any::<[bool; 3]>(), 0..8),
+        ) {
+            let of = |(index, [current, ready, protected]): (u32, [bool; 3])| PoolMachine { protected, ..machine(index, current, ready) };
+            let machines: Vec<PoolMachine> = (0..).zip(states).map(of).collect();
+            let plan = decide(replicas, Rollout { max_surge: 1, max_unavailable: unavailable }, &machines);
+            for machine in machines.iter().filter(|m| m.protected) {
+                prop_assert!(!plan.delete.contains(&machine.name));
+                prop_assert!(machine.up_to_date || plan.kept.contains(&machine.name));
+            }
+        }
+
         #[test]
         fn every_rollout_terminates_within_its_limits(
             replicas in 0u32..6,

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::Finding;
 
 /// The kinds that the rules read, with the paths of their lists. A cluster may lack some of them, which then have no objects.
-pub const LISTS: [(&str, &str); 11] = [
+pub const LISTS: [(&str, &str); 12] = [
     ("CiliumNetworkPolicy", "/apis/cilium.io/v2/ciliumnetworkpolicies"),
     ("CiliumNode", "/apis/cilium.io/v2/ciliumnodes"),
     ("HorizontalPodAutoscaler", "/apis/autoscaling/v2/horizontalpodautoscalers"),
@@ -15,6 +15,7 @@ pub const LISTS: [(&str, &str); 11] = [
     ("IngressClass", "/apis/networking.k8s.io/v1/ingressclasses"),
     ("NetworkPolicy", "/apis/networking.k8s.io/v1/networkpolicies"),
     ("Node", "/api/v1/nodes"),
+    ("PersistentVolume", "/api/v1/persistentvolumes"),
     ("PersistentVolumeClaim", "/api/v1/persistentvolumeclaims"),
     ("PodDisruptionBudget", "/apis/policy/v1/poddisruptionbudgets"),
     ("Service", "/api/v1/services"),

@@ -12,11 +12,13 @@ mod inventory;
 mod metrics;
 mod releases;
 mod routing;
+mod volumes;
 
 use std::fmt;
 
 pub use inventory::{Inventory, LISTS};
 pub use releases::{ReleaseWorkload, unready};
+pub use volumes::{LocalVolume, is_bound, local_volumes, needs_pods};
 
 /// An object that nothing acts on.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +44,7 @@ pub fn check(inventory: &Inventory) -> Vec<Finding> {
         routing::ingresses_without_controller,
         routing::cilium_policies_without_cilium,
         claims::claims_without_driver,
+        volumes::volumes_without_node,
         metrics::autoscalers_without_metrics,
         budgets::budgets_that_block_drains,
     ];

@@ -128,3 +128,54 @@ fn policies_without_enforcement_are_named() {
     let found = unenforced_policies(&inventory(&[], &[("NetworkPolicy", object("deny-all", &json!({})))]));
     assert!(found[0].to_string().starts_with("NetworkPolicy default/deny-all: "), "{found:?}");
 }
+
+/// Returns a volume of the claim `default/data` with this source, and an affinity if `key` is not empty.
+fn volume(source: &str, key: &str, value: &str) -> Value {
+    let mut volume = json!({
+        "metadata": {"name": "pv"}, "status": {"phase": "Bound"},
+        "spec": {source: {}, "claimRef": {"namespace": "default", "name": "data"}},
+    });
+    if !key.is_empty() {
+        let term = json!({"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]});
+        volume["spec"]["nodeAffinity"] = json!({"required": {"nodeSelectorTerms": [term]}});
+    }
+    volume
+}
+
+fn node(name: &str) -> Value {
+    json!({"metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, "zone": name.split_at(1).0}}})
+}
+
+#[test]
+fn volume_needs_its_node() {
+    let node = [("Node", node("a1"))];
+    let by_name = volume("hostPath", "kubernetes.io/hostname", "a1");
+    let words = ["PersistentVolume pv", "node a1 does not exist", "default/data"];
+    assert_found(&[("PersistentVolume", by_name)], &words, (&[], &node));
+    assert_found(&[("PersistentVolume", volume("local", "zone", "a"))], &["no node matches"], (&[], &node));
+}
+
+#[test]
+fn volumes_are_local_to_the_nodes_that_have_their_data() {
+    let nodes = ["a1", "a2", "b1"].map(node);
+    let uses = json!({"nodeName": "b1", "volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]});
+    let pods = [object("web", &json!({"spec": uses}))];
+    let on_a1 = || volume("hostPath", "kubernetes.io/hostname", "a1");
+    let (mut released, mut deleting) = (on_a1(), on_a1());
+    released["status"]["phase"] = json!("Released");
+    deleting["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+    for (volume, expected) in [
+        (on_a1(), "a1"),
+        (deleting, "a1"),
+        (released, ""),
+        (volume("csi", "topology.topolvm.io/node", "gone"), "gone"),
+        (volume("local", "zone", "a"), "a1 a2"),
+        (volume("csi", "zone", "a"), ""),
+        (volume("hostPath", "", ""), "b1"),
+        (volume("nfs", "", ""), ""),
+    ] {
+        let found = local_volumes(std::slice::from_ref(&volume), &nodes, &pods);
+        let found: Vec<_> = found.into_iter().flat_map(|volume| volume.nodes).collect();
+        assert_eq!(found.join(" "), expected, "{volume}");
+    }
+}

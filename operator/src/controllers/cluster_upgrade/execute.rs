@@ -45,9 +45,9 @@ pub async fn execute(
             host.start_domain(domain, owner).await?;
         }
         Effect::StartJob => start_job(scope, upgrade_state, step, target, ctx).await?,
-        Effect::Cordon => _ = child.cordon_for_upgrade(&node, &upgrade).await?,
+        Effect::Cordon => _ = child.cordon_for(&node, &upgrade).await?,
         Effect::Evict => return Ok(drain::evict_pods(child.as_ref(), &node, ctx.clock.now()).await?),
-        Effect::Uncordon => _ = child.uncordon_for_upgrade(&node, &upgrade).await?,
+        Effect::Uncordon => _ = child.uncordon_for(&node, &upgrade).await?,
         // These effects concern the upgrade itself, or the whole cluster.
         Effect::AcquireLock
         | Effect::CreateCheckJob

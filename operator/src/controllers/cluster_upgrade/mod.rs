@@ -25,7 +25,7 @@ use kube::{Api, ResourceExt};
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{ClusterUpgrade, RequestCounts};
 use seedbed_planner::Observed;
-use seedbed_planner::conditions::ReadySummary;
+use seedbed_planner::conditions::{ReadySummary, update_conditions};
 use seedbed_planner::upgrade::Effect;
 use seedbed_planner::upgrade::execution::UpgradeState;
 use seedbed_planner::upgrade::preflight::{GuestInfo, summary};
@@ -127,7 +127,26 @@ async fn reconcile(cached: &ClusterUpgrade, reconciler: &Reconciler) -> Result<A
     if upgrade.spec.dry_run {
         return Box::pin(reconcile_planned(upgrade, LockState::Free, reconciler)).await;
     }
-    match record::load(&upgrade, &ctx.client).await? {
+    match Box::pin(reconcile_recorded(upgrade.clone(), reconciler)).await {
+        Err(error) if error.is_newer_format() => {
+            let (mut status, generation) =
+                (upgrade.status.clone().unwrap_or_default(), upgrade.metadata.generation);
+            let summary = ReadySummary::Stalled(Reason::OperatorOutdated, error.to_string());
+            let updates = summary.completion_conditions(Reason::Upgraded, "");
+            status.conditions = update_conditions(&status.conditions, updates, generation, ctx.clock.now());
+            status.observed_generation = generation;
+            update_status(&upgrade, status, RETRY_INTERVAL, ctx).await
+        }
+        result => result,
+    }
+}
+
+/// Continues with what is recorded of an upgrade that is no dry run.
+async fn reconcile_recorded(
+    upgrade: ClusterUpgrade,
+    reconciler: &Reconciler,
+) -> Result<Action, ReconcileError> {
+    match record::load(&upgrade, &reconciler.ctx.client).await? {
         UpgradeRecord::Finished(entry) => execution::reconcile_finished(upgrade, &entry, reconciler).await,
         UpgradeRecord::Active(active) => {
             Box::pin(execution::reconcile_active(upgrade, active, reconciler)).await

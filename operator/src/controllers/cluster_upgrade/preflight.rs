@@ -341,7 +341,8 @@ async fn check_snapshot_capacity(
 ) -> Observed<Result<(), String>> {
     let name = metadata::name(host);
     let allocated = ctx.caches.machines_on_host(&name).filter(machine::is_allocated);
-    let requested: Vec<_> = allocated.map(|m| resource_request(&m.spec.machine)).collect();
+    let requested: Vec<_> =
+        allocated.map(|m| resource_request(&m.spec.machine, &machine::current_size(&m))).collect();
     let disks = upgradable.control_planes.iter();
     // Snapshots do not include extra disks.
     let snapshots = disks.filter_map(|m| m.spec.machine.disk.bytes()).sum();

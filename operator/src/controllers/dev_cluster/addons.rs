@@ -7,12 +7,11 @@ use std::time::Duration;
 use seedbed_crds::conditions::condition;
 use seedbed_crds::{Addon, DevCluster};
 use seedbed_pki::Lifetime;
-use seedbed_planner::Observed;
-use seedbed_planner::addons::{self, AddonAction, AddonJob, AddonObservation, DesiredAddon};
-use seedbed_planner::names::{addon_revision, ingress_domain};
+use seedbed_planner::addons::{self, AddonAction, AddonJob, AddonObservation, desired};
+use seedbed_planner::names::ingress_domain;
 use seedbed_planner::pod_network::{self, ClusterAddresses};
 use seedbed_planner::upgrade::Version;
-use serde_json::{Value, json};
+use seedbed_planner::{Observed, format};
 
 use super::scope::ClusterScope;
 use crate::child::{self, ChildCluster, ExistingAddonJob};
@@ -53,13 +52,21 @@ pub fn exist(cluster: &DevCluster) -> bool {
 }
 
 /// Observes the add-ons once the cluster has nodes. They need not be Ready if Helm installs the pod network.
-pub async fn observe(scope: &ClusterScope, ctx: &ControllerContext) -> ObservedAddons {
-    exist(&scope.cluster).then_some(())?;
-    Some(match (&scope.child, requirements(scope)) {
-        (Some(child), Ok(requirements)) => Observed::from(read(requirements, &**child, ctx).await),
+pub async fn observe(
+    scope: &ClusterScope,
+    ctx: &ControllerContext,
+) -> Result<ObservedAddons, ReconcileError> {
+    if !exist(&scope.cluster) {
+        return Ok(None);
+    }
+    Ok(Some(match (&scope.child, requirements(scope)) {
+        (Some(child), Ok(requirements)) => match read(requirements, &**child, ctx).await {
+            Err(error) if error.is_newer_format() => return Err(error),
+            result => Observed::from(result),
+        },
         (None, _) => Observed::Unknown("the address of the API server is unknown".to_owned()),
         (_, Err(why)) => Observed::Unknown(why),
-    })
+    }))
 }
 
 /// Returns whether a node of the control plane is Ready, and the version of the API server. The error says what Helm still
@@ -92,7 +99,11 @@ async fn read(
         let lifetime = Lifetime::of_certificate("the ingress certificate", &certificate.cert_pem);
         certificate.ca_pem == ca.cert_pem && lifetime.is_ok_and(|lifetime| !lifetime.needs_renewal(now))
     });
-    Ok(AddonState { jobs: child.addon_jobs().await?, has_certificate, node_ready, version })
+    let jobs = child.addon_jobs().await?;
+    for ExistingAddonJob { job, .. } in &jobs {
+        format::ADDON_REVISION.check_hash(&format!("the Job of add-on {}", job.addon), &job.revision)?;
+    }
+    Ok(AddonState { jobs, has_certificate, node_ready, version })
 }
 
 /// Returns the next change, or `None` if there is nothing to do but wait.
@@ -103,23 +114,7 @@ pub fn next_action(scope: &ClusterScope, state: &ObservedAddons) -> Option<Addon
         has_certificate: state.has_certificate,
         node_ready: state.node_ready,
     };
-    addons::next(&desired(&scope.cluster, state.version), &observed)
-}
-
-/// Returns the add-ons, after the pod network.
-fn desired(cluster: &DevCluster, version: Version) -> Vec<DesiredAddon> {
-    let cni = &cluster.spec.cni;
-    // A later operator may install another version of the chart, but not because of that alone.
-    let network = pod_network::release(cni.type_).map(|release| (release, json!(cni), true));
-    let addons = cluster.spec.addons.iter();
-    let addons = addons.map(|addon| ((addon.name.as_str(), addon.release_namespace()), json!(addon), false));
-    let desired = |((name, namespace), settings, is_network): ((&str, &str), Value, bool)| DesiredAddon {
-        name: name.to_owned(),
-        namespace: namespace.to_owned(),
-        revision: addon_revision(&settings.to_string(), version.minor),
-        is_network,
-    };
-    network.into_iter().chain(addons).map(desired).collect()
+    addons::next(&desired(&scope.cluster.spec, state.version), &observed)
 }
 
 /// Returns the chart and the values of an add-on or of the pod network.
@@ -150,7 +145,7 @@ pub async fn execute(scope: &ClusterScope, ctx: &ControllerContext) -> Result<()
         None => {}
         Some(AddonAction::IssueCertificate) => issue_certificate(scope, &**child, ctx).await?,
         Some(AddonAction::Install(name)) => {
-            let desired = desired(&scope.cluster, version).into_iter().find(|addon| addon.name == name);
+            let desired = desired(&scope.cluster.spec, version).into_iter().find(|addon| addon.name == name);
             if let (Some(addon), Some(desired)) = (find_addon(scope, &name), desired) {
                 let node_cidr = &stored.allocations.node_cidr;
                 let containerd = scope.cluster.spec.containerd.as_ref();

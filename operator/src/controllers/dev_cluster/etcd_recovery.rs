@@ -35,6 +35,11 @@ pub async fn next_step(
         fenced_are_off: Observed::Unknown("not observed".to_owned()),
         job: Observed::Unknown("not observed".to_owned()),
         job_log: None,
+        protection: allocations.recovery.as_ref().and_then(|recovery| {
+            let mut remaining =
+                fenced(scope, recovery).into_iter().filter(|m| m.metadata.deletion_timestamp.is_none());
+            remaining.find_map(|machine| scope.protection(machine))
+        }),
     };
     let is_new_request = observed.requested.is_some() && observed.recovery.is_none();
     let is_in_doubt = observed.members.len() > 1 && !quorum::is_likely(&observed.members);

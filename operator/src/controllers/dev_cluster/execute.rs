@@ -15,7 +15,8 @@ use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::Effect;
 use seedbed_planner::control_plane::{self, Change};
 use seedbed_planner::etcd_recovery::Step;
-use seedbed_planner::{ipam, machine_template, names};
+use seedbed_planner::machine_template::{self, Template};
+use seedbed_planner::{ipam, local_volumes, names};
 
 use super::scope::{self, ClusterScope};
 use super::{addons, etcd_recovery, health_check, lost_allocations, observe, orphaned_nodes, upgrades};
@@ -235,9 +236,14 @@ async fn scale_control_plane(scope: &ClusterScope, ctx: &ControllerContext) -> R
     let machines = scope::list_machines(&scope.cluster, ctx).await?;
     let control_planes = machine::control_planes(&machines);
     let observed: Vec<_> =
-        control_planes.iter().map(|machine| observe::control_plane_machine(machine)).collect();
+        control_planes.iter().map(|machine| observe::control_plane_machine(scope, machine)).collect();
     let desired = scope.desired_control_planes();
-    match control_plane::next_change(desired, &observed) {
+    let prefix = names::control_plane_prefix(&metadata::name(&scope.cluster));
+    match control_plane::next_change(
+        desired,
+        &observed,
+        &local_volumes::reserved_indices(&scope.volumes, &prefix),
+    ) {
         Some(Change::Create(index)) => {
             // kubeadm joins only a control plane of its own version.
             let version = worker_version::control_plane_kubelet(&machines);
@@ -286,6 +292,7 @@ async fn create_control_plane(
     machine.metadata = ObjectMeta {
         namespace: cluster.metadata.namespace.clone(),
         labels: Some(labels),
+        annotations: Some(Template { cluster: &template, pool: None, contents: &contents }.annotations()),
         finalizers: Some(vec![names::FINALIZER.to_owned()]),
         owner_references: metadata::owner_reference(cluster).map(|o| vec![o]),
         ..machine.metadata

@@ -1,7 +1,5 @@
 //! Replaces machines that are lost, and those whose nodes are not Ready, as `spec.machineHealthCheck` requires.
 
-use std::sync::Arc;
-
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
@@ -20,20 +18,39 @@ use crate::reconcile::ControllerContext;
 use crate::reconcile::delete::delete_if_unchanged;
 use crate::resources::conditions::HasConditions;
 use crate::resources::machine;
+use crate::runtime::Clock;
 
 /// Checks the machines. All are healthy if the cluster's API does not respond.
-pub fn check(scope: &ClusterScope, now: Timestamp) -> Verdict {
+pub fn check(scope: &ClusterScope, clock: &dyn Clock) -> Verdict {
     let Some(nodes) = scope.view.nodes.known() else {
         return Verdict::Healthy;
     };
-    let machines: Vec<_> =
-        scope.machines.iter().map(|machine| checked_machine(machine, nodes, now)).collect();
+    let checked = |machine: &DevMachine| {
+        let name = metadata::name(machine);
+        let node = nodes.iter().find(|node| node.metadata.name == machine.metadata.name);
+        let watched =
+            scope.view.not_ready_since.get(&name).map(|since| clock.elapsed().saturating_sub(*since));
+        let watched = SignedDuration::try_from(watched.unwrap_or_default()).unwrap_or(SignedDuration::MAX);
+        CheckedMachine {
+            control_plane: machine.spec.role == MachineRole::ControlPlane,
+            ready: machine::is_ready(machine),
+            deleting: machine.metadata.deletion_timestamp.is_some(),
+            lost: machine::is_lost(machine),
+            protection: scope.protection(machine).map(|wait| wait.message),
+            // The node's own time includes outages of the API, and jumps of either clock.
+            not_ready_for: node
+                .and_then(|node| not_ready_for(machine, node, clock.now()))
+                .map(|time| time.min(watched)),
+            name,
+        }
+    };
+    let machines: Vec<_> = scope.machines.iter().map(checked).collect();
     health_check::check(scope.cluster.spec.machine_health_check.as_ref(), &machines)
 }
 
 /// Deletes the `DevMachine` that has to be replaced. Its pool or the cluster creates another one.
 pub async fn replace(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    let (Verdict::Replace(name) | Verdict::Lost(name)) = check(scope, ctx.clock.now()) else { return Ok(()) };
+    let (Verdict::Replace(name) | Verdict::Lost(name)) = check(scope, &*ctx.clock) else { return Ok(()) };
     let Some(machine) = scope.machines.iter().find(|machine| machine.name_any() == name) else {
         return Ok(());
     };
@@ -55,22 +72,10 @@ pub async fn replace(scope: &ClusterScope, ctx: &ControllerContext) -> Result<()
     Ok(())
 }
 
-fn checked_machine(machine: &DevMachine, nodes: &[Arc<Node>], now: Timestamp) -> CheckedMachine {
-    let node = nodes.iter().find(|node| node.metadata.name == machine.metadata.name);
-    let is_checked = machine::is_node(machine) && Outage::of(&machine.spec).is_none();
-    CheckedMachine {
-        control_plane: machine.spec.role == MachineRole::ControlPlane,
-        ready: machine::is_ready(machine),
-        deleting: machine.metadata.deletion_timestamp.is_some(),
-        lost: machine::is_lost(machine),
-        not_ready_for: node.filter(|_| is_checked).and_then(|node| not_ready_for(machine, node, now)),
-        name: metadata::name(machine),
-    }
-}
-
 /// Returns how long the machine has been running without a Ready node. A machine that was just started or reconnected gets the
 /// same time as one that just failed.
 fn not_ready_for(machine: &DevMachine, node: &Node, now: Timestamp) -> Option<SignedDuration> {
+    (machine::is_node(machine) && Outage::of(&machine.spec).is_none()).then_some(())?;
     let running = machine.condition(condition::INFRASTRUCTURE_READY).filter(|c| c.status == "True")?;
     let since = nodes::not_ready_since(node)?;
     Some(now.duration_since(since.max(running.last_transition_time.0)))
@@ -107,7 +112,7 @@ mod tests {
         }))
         .unwrap();
         let now = "2026-01-01T01:00:00Z".parse().unwrap();
-        checked_machine(machine, &[Arc::new(node)], now).not_ready_for.map(|time| time.as_mins())
+        not_ready_for(machine, &node, now).map(|time| time.as_mins())
     }
 
     #[test]

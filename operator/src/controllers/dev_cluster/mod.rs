@@ -29,7 +29,7 @@ use crate::error::ReconcileError;
 use crate::kube_ext::events::EventType;
 use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::describe;
-use crate::reconcile::decision::{POLL_INTERVAL, execute_decision, requeue_after};
+use crate::reconcile::decision::{POLL_INTERVAL, RETRY_INTERVAL, execute_decision, requeue_after};
 use crate::reconcile::runner::run_controller;
 use crate::reconcile::write_status::write_status;
 use crate::reconcile::{ControllerContext, finalizer};
@@ -77,7 +77,12 @@ async fn reconcile(cached: &DevCluster, ctx: &ControllerContext) -> Result<Actio
             Err(error) => report_failure(&api, &cluster, None, effect.describe(), error, ctx).await,
         };
     }
-    let scope = scope::load(cluster, ctx).await?;
+    let scope = match scope::load(cluster.clone(), ctx).await {
+        Err(error) if error.is_newer_format() => {
+            return report_failure(&api, &cluster, None, OBSERVATION, error, ctx).await;
+        }
+        scope => scope?,
+    };
     if is_deleting {
         return reconcile_delete(&api, &scope, ctx).await;
     }
@@ -93,8 +98,11 @@ async fn reconcile_normal(
     scope: &ClusterScope,
     ctx: &ControllerContext,
 ) -> Result<Action, ReconcileError> {
-    let addons = addons::observe(scope, ctx).await;
-    let observed = match observe::observe(scope, &addons, ctx).await {
+    let observation = async {
+        let addons = addons::observe(scope, ctx).await?;
+        Ok((observe::observe(scope, &addons, ctx).await?, addons))
+    };
+    let (observed, addons) = match observation.await {
         Ok(observed) => observed,
         Err(error) => {
             return report_failure(api, &scope.cluster, scope.allocations(), OBSERVATION, error, ctx).await;
@@ -110,14 +118,7 @@ async fn reconcile_normal(
         // The restored allocations may know better than the status that follows from this observation.
         return Ok(Action::requeue(POLL_INTERVAL));
     }
-    let pools = ctx.caches.pools_of_cluster(&scope.cluster);
-    let input = status::StatusInput {
-        scope,
-        observed: &observed,
-        decision: &decision,
-        pools: &pools,
-        addons: &addons,
-    };
+    let input = status::StatusInput { scope, observed: &observed, decision: &decision, addons: &addons };
     let status = status::build(&input, ctx.clock.now());
     let postponed = ctx.statuses.write_throttled(api, &scope.cluster, status).await?;
     if let Some(error) = error {
@@ -127,8 +128,11 @@ async fn reconcile_normal(
     if addons::is_working(&addons) {
         interval = interval.min(ADDON_POLL_INTERVAL);
     }
-    if let Verdict::Due(remaining) = &observed.health {
-        interval = interval.min(remaining.unsigned_abs());
+    match &observed.health {
+        Verdict::Due(remaining) => interval = interval.min(remaining.unsigned_abs()),
+        // No watch reports that a volume is gone.
+        Verdict::Blocked(_) => interval = interval.min(RETRY_INTERVAL),
+        Verdict::Healthy | Verdict::Lost(_) | Verdict::Replace(_) => {}
     }
     Ok(Action::requeue(postponed.map_or(interval, |postponed| postponed.min(interval))))
 }

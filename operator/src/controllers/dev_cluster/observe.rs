@@ -12,6 +12,7 @@ use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::{
     AllocationState, ClusterDeletion, ClusterObservation, ControlPlaneMachine, NetworkState, SpecError,
 };
+use seedbed_planner::machine_template::Template;
 use seedbed_planner::{Observed, ipam, machine_template};
 
 use super::addons::ObservedAddons;
@@ -53,7 +54,7 @@ pub async fn observe(
     };
     let is_up_to_date = |machine: &DevMachine| match &contents {
         Ok(contents) if initialized => {
-            machine_template::has_current_settings(&machine.spec, &scope.cluster.spec, contents)
+            Template { cluster: &scope.cluster.spec, pool: None, contents }.matches(machine)
         }
         Ok(contents) => {
             machine_template::control_plane_hash(&scope.cluster.spec, contents) == machine.spec.template_hash
@@ -99,11 +100,11 @@ pub async fn observe(
             .map(|machine| ControlPlaneMachine {
                 up_to_date: is_up_to_date(machine),
                 kubeadm_started: with_keys.contains(&metadata::uid(machine)),
-                ..control_plane_machine(machine)
+                ..control_plane_machine(scope, machine)
             })
             .collect(),
         recovery: etcd_recovery::next_step(scope, ctx).await?,
-        health: health_check::check(scope, ctx.clock.now()),
+        health: health_check::check(scope, &*ctx.clock),
         endpoint_known: api_server.is_some(),
         addons_outdated: addons::next_action(scope, addons).is_some(),
         upgrade_updates_addons: ctx
@@ -119,7 +120,7 @@ pub async fn observe(
 }
 
 /// Returns what the machine itself shows, as if it matched the spec.
-pub fn control_plane_machine(machine: &DevMachine) -> ControlPlaneMachine {
+pub fn control_plane_machine(scope: &ClusterScope, machine: &DevMachine) -> ControlPlaneMachine {
     ControlPlaneMachine {
         index: machine::control_plane_index(machine).unwrap_or_default(),
         up_to_date: true,
@@ -127,6 +128,7 @@ pub fn control_plane_machine(machine: &DevMachine) -> ControlPlaneMachine {
         kubeadm_started: machine::bootstrap(machine).is_some(),
         bootstrapped: machine::is_bootstrapped(machine),
         ready: machine::is_ready(machine),
+        protection: scope.protection(machine),
     }
 }
 

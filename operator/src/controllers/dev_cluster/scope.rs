@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use kube::Api;
-use seedbed_crds::{DevCluster, DevMachine, HypervisorHost};
+use seedbed_crds::{DevCluster, DevMachine, HypervisorHost, NodePool};
 use seedbed_hypervisor::{Hypervisor, Owner};
 use seedbed_planner::allocation::Allocations;
-use seedbed_planner::names;
+use seedbed_planner::decision::Wait;
+use seedbed_planner::local_volumes::LocalVolumes;
+use seedbed_planner::{Observed, names};
 
 use super::addons;
 use crate::child::{CachedState, ChildCluster};
@@ -14,7 +16,7 @@ use crate::cluster_state::allocations::StoredAllocations;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::describe;
-use crate::reconcile::ControllerContext;
+use crate::reconcile::{ControllerContext, local_volumes};
 use crate::render::ClusterPlan;
 use crate::resources::{machine, timing_profile};
 
@@ -32,6 +34,10 @@ pub struct ClusterScope {
     pub plan: Option<ClusterPlan>,
     /// Its machines.
     pub machines: Vec<DevMachine>,
+    /// Its pools.
+    pub pools: Vec<NodePool>,
+    /// The volumes on its nodes. They are read only if a machine may have to be created or deleted.
+    pub volumes: Observed<LocalVolumes>,
     /// The client of its own API; none before it has an address and keys, or if these are unusable.
     pub child: Option<Arc<dyn ChildCluster>>,
     /// The state of its own API.
@@ -73,6 +79,32 @@ impl ClusterScope {
         usize::try_from(self.cluster.spec.control_plane.replicas).unwrap_or(1)
     }
 
+    /// Returns why the operator must not delete the machine.
+    pub fn protection(&self, machine: &DevMachine) -> Option<Wait> {
+        // A control plane that fails to join can be the reason why the API does not respond.
+        let is_joining = machine::bootstrap(machine).is_some() && !machine::is_bootstrapped(machine);
+        if is_joining && machine.status.as_ref().is_some_and(|status| status.node.is_none()) {
+            return None;
+        }
+        let name = machine.spec.pool_ref.as_ref().map(|pool| &pool.name);
+        let pool = self.pools.iter().find(|pool| pool.metadata.name.as_ref() == name);
+        local_volumes::protection(&self.volumes, machine, &self.cluster, pool)
+    }
+
+    /// Returns true if the operator may be about to create or delete one of the cluster's nodes.
+    fn needs_volumes(&self) -> bool {
+        let is_checked = self.cluster.spec.machine_health_check.is_some();
+        let may_be_replaced = |m: &DevMachine| {
+            machine::is_lost(m) || is_checked && machine::is_node(m) && !machine::is_ready(m)
+        };
+        let recovery = self.allocations().and_then(|allocations| allocations.recovery.as_ref());
+        let is_fenced =
+            |m: &DevMachine| recovery.is_some_and(|r| r.succeeded && r.fenced.contains(&metadata::uid(m)));
+        self.cluster.metadata.deletion_timestamp.is_none()
+            && (self.control_planes().len() != self.desired_control_planes()
+                || self.machines.iter().any(|m| may_be_replaced(m) || is_fenced(m)))
+    }
+
     /// Returns true if kubeadm succeeded on a control plane machine.
     pub fn is_bootstrapped(&self) -> bool {
         self.control_planes().into_iter().any(machine::is_bootstrapped)
@@ -87,7 +119,7 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
     });
     let (stored, allocations_problem) = match ctx.cluster_state.allocations(&cluster).await {
         Ok(stored) => (stored, None),
-        Err(error) if error.is_permanent() => (None, Some(error.to_string())),
+        Err(error) if error.is_permanent() && !error.is_newer_format() => (None, Some(error.to_string())),
         Err(error) => return Err(error),
     };
     let plan = host.as_ref().and_then(|(host, _)| {
@@ -98,6 +130,7 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
         // The next effects of a deletion cannot be reverted, and a stale cache may not contain a new machine.
         machines = list_machines(&cluster, ctx).await?;
     }
+    machines.iter().try_for_each(machine::check_format)?;
     let (child, view) = match ctx.child_clients.client_for(&cluster, stored.as_ref()).await {
         Ok(Some(child)) => {
             if addons::exist(&cluster) {
@@ -107,10 +140,13 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
             (Some(child), view)
         }
         Ok(None) => (None, CachedState::unknown("the address of the API server is unknown")),
+        Err(error) if error.is_newer_format() => return Err(error),
         Err(error) => (None, CachedState::unknown(&error.to_string())),
     };
     let child_has_synced = child.as_ref().is_none_or(|child| child.has_synced());
-    Ok(ClusterScope {
+    let mut scope = ClusterScope {
+        pools: ctx.caches.pools_of_cluster(&cluster),
+        volumes: local_volumes::not_read(),
         cluster,
         host,
         stored,
@@ -120,7 +156,11 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
         child,
         view,
         child_has_synced,
-    })
+    };
+    if scope.needs_volumes() {
+        scope.volumes = local_volumes::read(&scope.cluster, ctx).await?;
+    }
+    Ok(scope)
 }
 
 /// Reads the cluster's machines from the API server.

@@ -35,16 +35,14 @@ pub struct StatusInput<'a> {
     pub observed: &'a ClusterObservation,
     /// The decision.
     pub decision: &'a Decision,
-    /// Its pools.
-    pub pools: &'a [NodePool],
     /// The state of its add-ons.
     pub addons: &'a ObservedAddons,
 }
 
 /// Returns the status of a cluster that is not being deleted.
 pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
-    let StatusInput { scope, observed, decision, pools, addons } = input;
-    let cluster = &scope.cluster;
+    let StatusInput { scope, observed, decision, addons } = input;
+    let (cluster, pools) = (&scope.cluster, &scope.pools);
     let old = cluster.status.clone().unwrap_or_default();
     let workers: Vec<&DevMachine> =
         scope.machines.iter().filter(|m| m.spec.role == MachineRole::Worker).collect();
@@ -156,12 +154,8 @@ pub fn build_failure(cluster: &DevCluster, failure: Wait, now: Timestamp) -> Dev
 fn with_summary(cluster: &DevCluster, summary: &ReadySummary, now: Timestamp) -> DevClusterStatus {
     let mut status = cluster.status.clone().unwrap_or_default();
     let generation = cluster.metadata.generation;
-    let mut conditions =
-        conditions::merge_conditions(&status.conditions, summary.conditions(), generation, now);
-    conditions.extend(status.conditions.into_iter().filter(|c| {
-        ![condition::READY, condition::RECONCILING, condition::STALLED].contains(&c.type_.as_str())
-    }));
-    status.conditions = conditions;
+    status.conditions =
+        conditions::update_conditions(&status.conditions, summary.conditions(), generation, now);
     status.observed_generation = generation;
     status.phase = Some(phase(summary, status.initialized).to_owned());
     status
@@ -393,13 +387,20 @@ fn up_to_date(scope: &ClusterScope, observed: &ClusterObservation) -> ConditionU
     let outdated = observed.control_planes.iter().filter(|machine| !machine.up_to_date);
     let outdated: Vec<_> = outdated.map(|machine| names::control_plane(&cluster, machine.index)).collect();
     if outdated.is_empty() {
-        return ConditionUpdate::new(type_, true, Reason::AsExpected, "");
+        return match scope
+            .control_planes()
+            .into_iter()
+            .find_map(|m| machine::missing_settings(m, &scope.cluster))
+        {
+            Some(message) => ConditionUpdate::new(type_, false, Reason::RollingOut, message),
+            None => ConditionUpdate::new(type_, true, Reason::AsExpected, ""),
+        };
     }
     // With a single machine, the deletion would destroy the cluster.
     let first =
         if observed.control_planes.len() > 1 { "" } else { "set spec.controlPlane.replicas to 3, then " };
     let message = format!(
-        "changes of containerd, files, commands or ssh have not reached {}: {first}delete one outdated DevMachine at a time, each while the cluster is Ready",
+        "changes of files or commands have not reached {}: {first}delete one outdated DevMachine at a time, each while the cluster is Ready",
         outdated.join(", ")
     );
     ConditionUpdate::new(type_, false, Reason::ControlPlaneOutdated, message)
@@ -413,6 +414,8 @@ fn worker_nodes(workers: &[&DevMachine], desired: i32, pools: &[NodePool]) -> Co
     let stalled = pools.iter().find_map(|pool| {
         let conditions = &pool.status.as_ref()?.conditions;
         let stalled = conditions.iter().find(|c| c.type_ == condition::STALLED && c.status == "True")?;
+        // Such a pool keeps more than it should, so the cluster lacks nothing.
+        (stalled.reason != Reason::LocalVolumesProtected.as_str()).then_some(())?;
         Some(format!("NodePool {}: {}", pool.name_any(), stalled.message))
     });
     if let Some(message) = stalled {
@@ -634,6 +637,8 @@ mod tests {
             allocations_problem: None,
             plan: None,
             machines: vec![joined_machine("ControlPlane", ready, reason)],
+            pools: Vec::new(),
+            volumes: crate::reconcile::local_volumes::not_read(),
             child: None,
             view: CachedState {
                 nodes: Observed::Known(Vec::new()),
@@ -675,6 +680,7 @@ mod tests {
                 kubeadm_started: true,
                 bootstrapped: true,
                 ready: true,
+                protection: None,
             }],
             endpoint_known: true,
             version: Some(VersionDecision::UpToDate),
@@ -684,7 +690,7 @@ mod tests {
 
     fn reconciled(scope: ClusterScope, observed: &ClusterObservation) -> DevCluster {
         let decision = decide(observed);
-        let input = StatusInput { scope: &scope, observed, decision: &decision, pools: &[], addons: &None };
+        let input = StatusInput { scope: &scope, observed, decision: &decision, addons: &None };
         let status = build(&input, Timestamp::UNIX_EPOCH);
         DevCluster { status: Some(status), ..scope.cluster }
     }

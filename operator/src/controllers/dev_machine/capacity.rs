@@ -24,14 +24,14 @@ pub async fn check(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Re
     waiting.retain(|other| comes_first(other, &scope.machine));
     waiting.sort_by_key(|m| (m.spec.role == MachineRole::Worker, creation_order(m)));
     let requests = |machines: &[DevMachine]| -> Vec<ResourceRequest> {
-        machines.iter().map(|m| resource_request(&m.spec.machine)).collect()
+        machines.iter().map(|m| resource_request(&m.spec.machine, &machine::current_size(m))).collect()
     };
     Observed::Known(capacity::check_fit(
         &metadata::name(&scope.host),
         &host_capacity(&host_info, &scope.host.spec),
         &requests(&allocated),
         &requests(&waiting),
-        resource_request(&scope.machine.spec.machine),
+        resource_request(&scope.machine.spec.machine, &machine::desired_size(&scope.machine)),
     ))
 }
 

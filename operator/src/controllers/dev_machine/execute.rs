@@ -8,11 +8,12 @@ use seedbed_hypervisor::{
 use seedbed_mutations::mutation;
 use seedbed_planner::machine::Effect;
 use seedbed_planner::names;
+use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::observe::StatusDetails;
 use super::scope::MachineScope;
-use super::{etcd, join};
+use super::{etcd, join, resize};
 use crate::child::drain;
 use crate::cluster_state::{allocations, node_cidrs};
 use crate::error::{ReconcileError, StepKind};
@@ -85,7 +86,9 @@ pub async fn execute(
             outcome.shutdown_started = true;
         }
         Effect::CompleteRestart => {
-            ctx.writes.remove_annotation(&ctx.client, &scope.machine, names::RESTART_ANNOTATION).await?;
+            ctx.writes
+                .annotate(&ctx.client, &scope.machine, json!({names::RESTART_ANNOTATION: null}))
+                .await?;
             outcome.restart_completed = true;
         }
         Effect::Connect | Effect::Disconnect => {
@@ -142,6 +145,21 @@ pub async fn execute(
         Effect::ApplyNodeSettings => {
             if let Some(child) = &scope.child {
                 child.apply_node_settings(&scope.name(), &scope.node_settings()).await?;
+            }
+        }
+        Effect::CordonForResize => {
+            if let Some(child) = &scope.child {
+                child.cordon_for(&scope.name(), resize::OPERATION).await?;
+            }
+            outcome.drain_started = true;
+        }
+        Effect::ResizeDomain => {
+            let size = machine::desired_size(&scope.machine);
+            host.resize_domain(&domain, owner, size.cpus, size.memory_bytes()).await?;
+        }
+        Effect::UncordonAfterResize => {
+            if let Some(child) = &scope.child {
+                child.uncordon_for(&scope.name(), resize::OPERATION).await?;
             }
         }
         Effect::Cordon => {
@@ -279,7 +297,7 @@ fn release(scope: &MachineScope) -> Result<&seedbed_crds::KubernetesRelease, Rec
 
 fn domain_spec(scope: &MachineScope, seed_uid: &str) -> Result<DomainSpec, ReconcileError> {
     let [root, cidata] = scope.volumes();
-    let machine = &scope.machine.spec.machine;
+    let size = machine::desired_size(&scope.machine);
     let emulated = scope.host.spec.is_emulated();
     let extra = scope.extra_disks().into_iter().map(|(disk, volume)| DiskSpec {
         volume,
@@ -298,8 +316,8 @@ fn domain_spec(scope: &MachineScope, seed_uid: &str) -> Result<DomainSpec, Recon
         uuid: allocated(scope)?.domain_uuid,
         owner: Owner { seed_uid: Some(seed_uid.to_owned()), ..scope.owner.clone() },
         spec_hash: scope.machine.spec.template_hash.clone(),
-        cpus: u32::try_from(machine.cpus).unwrap_or(1),
-        memory_bytes: machine.memory.bytes().unwrap_or_default(),
+        cpus: size.cpus,
+        memory_bytes: size.memory_bytes(),
         domain_type: if emulated {
             DomainType::Qemu
         } else if scope.host.spec.has_containers() {
@@ -337,7 +355,7 @@ async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), 
     let keys = ctx.cluster_state.reload_pki(&scope.cluster).await?.ok_or_else(|| join::no_keys(scope))?;
     let token = join::derive_join_token(scope, &keys)?;
     let plan = plan(scope)?;
-    let used: Vec<_> = plan.files().collect();
+    let used: Vec<_> = scope.files().collect();
     let contents = file_contents::read(&ctx.client, &scope.owner.namespace, &used).await?;
     let contents = contents.map_err(|missing| ReconcileError::step(StepKind::Render, missing))?;
     if scope.joins() {

@@ -6,7 +6,9 @@ mod execute;
 mod join;
 mod missing_host;
 mod observe;
+mod resize;
 mod scope;
+mod settings;
 mod status;
 mod watches;
 
@@ -16,6 +18,7 @@ use std::time::Duration;
 use kube::Api;
 use kube::runtime::controller::Action;
 use seedbed_crds::{DevCluster, DevMachine, MachineRole, NodePool};
+use seedbed_planner::decision::Decision;
 use seedbed_planner::{machine, node_pool};
 
 use crate::cache::{SharedWatches, live};
@@ -76,9 +79,17 @@ async fn reconcile(cached: &DevMachine, ctx: &ControllerContext) -> Result<Actio
     if cluster.is_some() && ctx.caches.host(&machine.spec.host_ref.name).is_none() {
         return missing_host::reconcile(&api, &machine, ctx).await;
     }
-    let Some(scope) = scope::load(machine, ctx).await? else {
+    let scope = match scope::load(machine.clone(), ctx).await {
+        Ok(Some(scope)) => scope,
         // The caches may lack its cluster for a moment. The watches trigger another reconcile.
-        return Ok(Action::requeue(RETRY_INTERVAL));
+        Ok(None) => return Ok(Action::requeue(RETRY_INTERVAL)),
+        Err(error) if error.is_newer_format() => {
+            ctx.statuses
+                .write_throttled(&api, &machine, status::build_outdated(&machine, &error, now))
+                .await?;
+            return Err(error);
+        }
+        Err(error) => return Err(error),
     };
     if is_initial_sync_pending(&scope) {
         return Ok(Action::requeue(POLL_INTERVAL));
@@ -91,19 +102,27 @@ async fn reconcile(cached: &DevMachine, ctx: &ControllerContext) -> Result<Actio
         (machine::decide(&observed), details)
     };
     let execute = |effect| execute::execute(effect, &scope, &details, ctx);
-    let (decision, outcome, error) = execute_decision(decision, &scope.machine, ctx, execute).await;
+    let (decision, outcome, mut error) = execute_decision(decision, &scope.machine, ctx, execute).await;
     if outcome.finalizer_removed {
         return Ok(Action::await_change());
     }
     if outcome.restart_completed {
         return Ok(Action::requeue(Duration::ZERO));
     }
-    let status = status::build(&scope, &details, &decision, outcome, now);
+    let mut status = status::build(&scope, &details, &decision, outcome, now);
+    let mut interval = requeue_after(&decision, machine::Effect::completes_asynchronously, &*ctx.random);
+    // A reconcile executes one effect, and the machine's own come first.
+    if !is_deleting && error.is_none() && !matches!(decision, Decision::Run(_)) {
+        match settings::reconcile(&scope, &details, &mut status, ctx).await {
+            Ok(settings::Next::After(wait)) => interval = interval.min(wait),
+            Ok(settings::Next::Reload) => return Ok(Action::requeue(Duration::ZERO)),
+            Err(failure) => error = Some(failure),
+        }
+    }
     let postponed = ctx.statuses.write_throttled(&api, &scope.machine, status).await?;
     if let Some(error) = error {
         return Err(error);
     }
-    let interval = requeue_after(&decision, machine::Effect::completes_asynchronously, &*ctx.random);
     Ok(Action::requeue(postponed.map_or(interval, |postponed| postponed.min(interval))))
 }
 

@@ -13,7 +13,7 @@ use seedbed_planner::machine::{
 use seedbed_planner::{Observed, names};
 
 use super::scope::MachineScope;
-use super::{capacity, etcd, join};
+use super::{capacity, etcd, join, resize};
 use crate::child::nodes;
 use crate::hosts::guest_jobs::{JobProgress, job_progress};
 use crate::hosts::releases;
@@ -39,6 +39,7 @@ const NODE_MISSING: &str = "the machine joined the cluster, but its node does no
 
 /// Details for the status that no decision depends on.
 #[derive(Debug, Clone, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct StatusDetails {
     /// The domain.
     pub domain: Option<DomainInfo>,
@@ -54,6 +55,8 @@ pub struct StatusDetails {
     pub node_unknown: Option<String>,
     /// Why the attempt failed: the last lines of the job's log, or a missing node.
     pub job_log: Option<String>,
+    /// Whether the machine is on its way to another size.
+    pub resizing: bool,
     /// The progress of a drain.
     pub drain: Option<Drain>,
 }
@@ -142,6 +145,7 @@ fn node_view(
             message: nodes::not_ready_message(n),
             settings_applied: settings.matches(n),
             cordoned: nodes::is_cordoned(n),
+            cordoned_for_resize: resize::has_cordoned(n),
         });
         details.node = found;
         view
@@ -185,6 +189,7 @@ pub async fn observe(
         desired_connection: scope.machine.spec.network,
         restart: requested_restart(&scope.machine),
         shutdown: shutdown(&status, now),
+        resize: None,
         control_plane_missing: false,
         capacity: Observed::Unknown(not_observed()),
         release: Observed::Unknown(not_observed()),
@@ -214,6 +219,13 @@ pub async fn observe(
         had_node: status.node.is_some(),
         node: Observed::Unknown(not_observed()),
     };
+    if let Some(domain) = &details.domain {
+        observed.resize = resize::observe(scope, domain, now, ctx).await;
+    }
+    if observed.resize.is_some() {
+        observed.capacity = capacity::check(scope, ctx).await;
+        details.resizing = !matches!(observed.capacity, Observed::Known(Err(_)));
+    }
     match &observed.domain {
         Observed::Known(None) => observe_provisioning(scope, ctx, &mut observed).await,
         Observed::Known(Some(Domain { power: Power::Running, foreign_owner: None, .. }))

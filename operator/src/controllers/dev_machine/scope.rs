@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use seedbed_crds::{
-    DevCluster, DevMachine, ExtraDisk, HypervisorHost, KubernetesRelease, MachineRole, NodePool,
+    DevCluster, DevMachine, ExtraDisk, HypervisorHost, KubernetesRelease, MachineRole, NodeFile, NodePool,
 };
 use seedbed_guest_agent::Guest;
 use seedbed_hypervisor::{Hypervisor, Owner};
@@ -21,6 +21,7 @@ use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::render::ClusterPlan;
 use crate::resources::cluster::is_initialized;
+use crate::resources::machine::check_format;
 use crate::resources::timing_profile;
 
 /// A machine with the objects that it references.
@@ -96,6 +97,11 @@ impl MachineScope {
         disks.iter().zip(volumes).collect()
     }
 
+    /// Returns the files of its cluster and its pool.
+    pub fn files(&self) -> impl Iterator<Item = &NodeFile> {
+        self.cluster.spec.files.iter().chain(self.pool.iter().flat_map(|pool| &pool.spec.files))
+    }
+
     /// Returns when the drain of its node started, and when it ends at the latest. Without a start time, the time of the
     /// deletion counts, which is never later.
     pub fn drain_period(&self) -> Option<(Timestamp, Timestamp)> {
@@ -165,6 +171,7 @@ pub async fn load(
     machine: DevMachine,
     ctx: &ControllerContext,
 ) -> Result<Option<MachineScope>, ReconcileError> {
+    check_format(&machine)?;
     let namespace = metadata::namespace(&machine);
     let Some(cluster) = ctx.caches.cluster(&namespace, &machine.spec.cluster_ref.name) else {
         return Ok(None);
@@ -214,7 +221,7 @@ fn unless_permanent<T>(
     message: &mut String,
 ) -> Result<Option<T>, ReconcileError> {
     match result {
-        Err(error) if error.is_permanent() => {
+        Err(error) if error.is_permanent() && !error.is_newer_format() => {
             *message = error.to_string();
             Ok(None)
         }

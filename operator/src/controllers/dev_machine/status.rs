@@ -5,8 +5,8 @@ use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
-    BootstrapPhase, BootstrapStatus, DesiredPowerState, DevMachineStatus, MachineAddress, MachineAddressType,
-    NodeInfo, PowerState,
+    BootstrapPhase, BootstrapStatus, DesiredPowerState, DevMachine, DevMachineStatus, MachineAddress,
+    MachineAddressType, NodeInfo, PowerState,
 };
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
 use seedbed_planner::decision::Wait;
@@ -16,8 +16,10 @@ use seedbed_planner::names;
 
 use super::execute::Outcome;
 use super::observe::{self, StatusDetails};
+use super::resize;
 use super::scope::MachineScope;
 use crate::child::nodes;
+use crate::error::ReconcileError;
 
 /// Returns the status after a reconcile.
 pub fn build(
@@ -31,7 +33,12 @@ pub fn build(
     let bootstrap = outcome.bootstrap.or_else(|| old.bootstrap.clone());
     let is_joining = bootstrap.as_ref().is_some_and(|b| b.phase == BootstrapPhase::Started);
     let is_deleting = scope.machine.metadata.deletion_timestamp.is_some();
-    let summary = summary(decision, bootstrap.as_ref(), is_deleting, outcome.blocked.as_deref());
+    let summary = match (decision, outcome.blocked.as_deref()) {
+        (Decision::Run(effect), Some(blocked)) => {
+            ReadySummary::Progressing(Reason::DrainBlocked, format!("{}: {blocked}", effect.describe()))
+        }
+        _ => summary(decision, bootstrap.as_ref(), is_deleting),
+    };
     let mut updates = summary.conditions();
     updates.push(infrastructure(details, decision, is_deleting, bootstrap.is_some()));
     updates.push(bootstrapped(bootstrap.as_ref(), decision));
@@ -46,14 +53,19 @@ pub fn build(
         Decision::Run(Effect::StartDomain) if old.node.is_some() => Some(Time(now)),
         _ => old.restarted_at.clone().filter(|_| !details.node_is_current),
     };
-    let drain_started_at =
-        old.drain_started_at.clone().or_else(|| outcome.drain_started.then_some(Time(now)));
+    let drain_started_at = old
+        .drain_started_at
+        .clone()
+        .or_else(|| outcome.drain_started.then_some(Time(now)))
+        .filter(|_| is_deleting || details.resizing || !details.host_responded);
     DevMachineStatus {
         observed_generation: generation,
         conditions: conditions::merge_conditions(&old.conditions, updates, generation, now),
-        phase: Some(phase(&summary, decision).to_owned()),
+        phase: Some(phase(&summary, is_deleting).to_owned()),
         type_: Some(scope.host.spec.type_name().to_owned()),
         power_state: Some(power(details)),
+        size: details.domain.as_ref().map(resize::size_of).or(old.size.filter(|_| !details.host_responded)),
+        settings: old.settings,
         addresses: addresses(scope),
         mac_address: scope.allocation().map(|a| a.mac.clone()).or(old.mac_address.filter(|_| !is_deleting)),
         domain_name: Some(scope.domain_name()),
@@ -69,29 +81,30 @@ pub fn build(
     }
 }
 
-/// Returns true if the guest is running and a user wants it to stop.
+/// Returns the status of a machine that only a later version of the operator may change.
+pub fn build_outdated(machine: &DevMachine, error: &ReconcileError, now: Timestamp) -> DevMachineStatus {
+    let (old, generation) = (machine.status.clone().unwrap_or_default(), machine.metadata.generation);
+    let summary = ReadySummary::Stalled(Reason::OperatorOutdated, error.to_string());
+    DevMachineStatus {
+        observed_generation: generation,
+        conditions: conditions::update_conditions(&old.conditions, summary.conditions(), generation, now),
+        phase: Some(summary.phase().to_owned()),
+        ..old
+    }
+}
+
+/// Returns true if the guest is running and has to stop.
 fn is_stopping(scope: &MachineScope, details: &StatusDetails) -> bool {
     let is_on = ![PowerState::Off, PowerState::Crashed].contains(&power(details));
     let stops = scope.machine.spec.power_state == DesiredPowerState::Halted;
-    is_on && (stops || observe::requested_restart(&scope.machine).is_some())
+    is_on && (stops || details.resizing || observe::requested_restart(&scope.machine).is_some())
 }
 
-fn summary(
-    decision: &Decision,
-    bootstrap: Option<&BootstrapStatus>,
-    is_deleting: bool,
-    blocked: Option<&str>,
-) -> ReadySummary {
+fn summary(decision: &Decision, bootstrap: Option<&BootstrapStatus>, is_deleting: bool) -> ReadySummary {
     match decision {
         Decision::Done => ReadySummary::Ready,
         Decision::Run(effect) if is_deleting => {
-            let description = effect.describe();
-            match blocked {
-                None => ReadySummary::Progressing(Reason::Deleting, description.to_owned()),
-                Some(blocked) => {
-                    ReadySummary::Progressing(Reason::DrainBlocked, format!("{description}: {blocked}"))
-                }
-            }
+            ReadySummary::Progressing(Reason::Deleting, effect.describe().to_owned())
         }
         Decision::Run(effect) => {
             let (reason, message) = stage(*effect);
@@ -133,6 +146,10 @@ fn stage(effect: Effect) -> (Reason, &'static str) {
         | Effect::RecordSuccess
         | Effect::RecordFailure => (Reason::Bootstrapping, "kubeadm is running"),
         Effect::ApplyNodeSettings => (Reason::NodeNotReady, "applying labels and pod CIDR to the node"),
+        Effect::CordonForResize | Effect::Evict => {
+            (Reason::Resizing, "draining the node to restart it with another size")
+        }
+        Effect::ResizeDomain | Effect::UncordonAfterResize => (Reason::Resizing, effect.describe()),
         Effect::StartDomain => (Reason::Provisioning, "starting the machine"),
         Effect::ResumeDomain => (Reason::NotRunning, "resuming the machine"),
         Effect::Connect => (Reason::NodeNotReady, "connecting the machine to its network"),
@@ -147,11 +164,12 @@ fn stage(effect: Effect) -> (Reason, &'static str) {
 
 /// Returns one word for the printer column: that of the summary, or the stage of a machine that is
 /// progressing.
-fn phase(summary: &ReadySummary, decision: &Decision) -> &'static str {
-    match (summary, decision) {
-        (ReadySummary::Progressing(Reason::Deleting | Reason::Paused, _), _) => summary.phase(),
-        (ReadySummary::Progressing(reason, _), _) => match reason {
-            Reason::DrainBlocked => "Deleting",
+fn phase(summary: &ReadySummary, is_deleting: bool) -> &'static str {
+    match summary {
+        ReadySummary::Progressing(Reason::Deleting | Reason::Paused, _) => summary.phase(),
+        ReadySummary::Progressing(reason, _) => match reason {
+            Reason::DrainBlocked if is_deleting => "Deleting",
+            Reason::DrainBlocked | Reason::Resizing => "Resizing",
             Reason::Provisioning => "Provisioning",
             Reason::WaitingForGuest => "Booting",
             Reason::ShuttingDown => "Stopping",
@@ -342,7 +360,7 @@ fn node_info(node: &Node) -> NodeInfo {
 mod tests {
     use std::sync::Arc;
 
-    use seedbed_crds::{DevMachine, TimingProfile};
+    use seedbed_crds::TimingProfile;
     use seedbed_hypervisor::{Hypervisor, Unavailable};
 
     use super::*;

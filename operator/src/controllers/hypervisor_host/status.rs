@@ -94,7 +94,7 @@ fn unreachable(host: &HypervisorHost, error: &HypervisorError) -> (ReadySummary,
 /// moment changes all the time and does not count.
 pub fn free_memory(host: &HypervisorHost, host_info: &HostInfo, ctx: &ControllerContext) -> u64 {
     let machines = ctx.caches.machines_on_host(&host.name_any()).filter(machine::is_allocated);
-    let allocated: u64 = machines.filter_map(|m| m.spec.machine.memory.bytes()).sum();
+    let allocated: u64 = machines.map(|m| machine::current_size(&m).memory_bytes()).sum();
     let reserved = host.spec.reserved_memory.bytes().unwrap_or(0);
     host_info.memory_bytes.saturating_sub(reserved).saturating_sub(allocated)
 }

@@ -13,10 +13,13 @@ use std::time::Duration;
 use kube::Api;
 use kube::runtime::controller::Action;
 use seedbed_crds::conditions::Reason;
-use seedbed_crds::{DevCluster, DevMachine, NodePool};
+use seedbed_crds::{DevCluster, DevMachine, MachineSize, NodePool};
+use seedbed_planner::Observed;
 use seedbed_planner::conditions::ReadySummary;
-use seedbed_planner::machine_template::{self, FileContents};
-use seedbed_planner::node_pool::{Effect, PoolPlan};
+use seedbed_planner::decision::Wait;
+use seedbed_planner::local_volumes::LocalVolumes;
+use seedbed_planner::machine_template::{self, FileContents, Template};
+use seedbed_planner::node_pool::{Effect, PoolPlan, Size};
 
 use crate::cache::SharedWatches;
 use crate::error::ReconcileError;
@@ -27,7 +30,7 @@ use crate::reconcile::decision::RETRY_INTERVAL;
 use crate::reconcile::delete::delete;
 use crate::reconcile::runner::run_controller;
 use crate::reconcile::write_status::write_status;
-use crate::reconcile::{ControllerContext, file_contents, finalizer};
+use crate::reconcile::{ControllerContext, file_contents, finalizer, local_volumes};
 use crate::resources::deletion::blocked_machine;
 use crate::resources::machine;
 use crate::runtime::ttl_cache::TtlCache;
@@ -73,24 +76,53 @@ struct PoolScope {
     contents: Result<FileContents, String>,
     /// UIDs of workers to replace because of their version.
     skewed: BTreeSet<String>,
+    /// The volumes on the cluster's nodes. They are read only if they can matter.
+    volumes: Observed<LocalVolumes>,
 }
 
 impl PoolScope {
-    /// Returns the hash of the current template with that version; none if a Secret is missing.
-    fn template_hash(&self, cluster: &DevCluster, version: &str) -> Option<String> {
-        let contents = self.contents.as_ref().ok()?;
-        Some(machine_template::worker_hash(&cluster.spec, &self.pool.spec, version, contents))
+    /// Returns the current template; none if a Secret is missing.
+    fn template<'a>(&'a self, cluster: &'a DevCluster) -> Option<Template<'a>> {
+        Some(Template {
+            cluster: &cluster.spec,
+            pool: Some(&self.pool.spec),
+            contents: self.contents.as_ref().ok()?,
+        })
     }
 
-    /// Returns true if the machine matches the current template, as far as it is known. The template has no
+    /// Returns true if the machine needs no replacement, as far as it is known. The template has no
     /// version, because upgrades change that in place. Workers that no upgrade brings to the version of the
     /// control plane are in `skewed`. A worker that never became a node reports itself that new workers have
     /// another version.
     fn is_up_to_date(&self, cluster: &DevCluster, machine: &DevMachine) -> bool {
-        let hash = self.template_hash(cluster, &machine.spec.version);
-        hash.is_none_or(|hash| hash == machine.spec.template_hash)
+        let matches = |template: Template<'_>| {
+            if machine::is_bootstrapped(machine) || machine::can_still_join(machine) {
+                return template.matches(machine);
+            }
+            // kubeadm has failed for good. Any change may be the correction, and only a new machine tries again.
+            let (pool, version) = (&self.pool.spec, &machine.spec.version);
+            machine_template::worker_hash(&cluster.spec, pool, version, template.contents)
+                == machine.spec.template_hash
+        };
+        self.template(cluster).is_none_or(matches)
             && !machine::awaits_replacement(machine)
             && !self.skewed.contains(&metadata::uid(machine))
+    }
+
+    /// Compares the machine's processors and memory with those of the pool.
+    fn size(&self, machine: &DevMachine) -> Size {
+        let desired = machine::desired_size(machine);
+        let is_pools = desired == MachineSize::from(&self.pool.spec.machine);
+        match (machine::current_size(machine) == desired, is_pools) {
+            (true, true) => Size::Current,
+            (true, false) => Size::Outdated,
+            (false, _) => Size::Changing(is_pools),
+        }
+    }
+
+    /// Returns why the machine must not be deleted.
+    fn protection(&self, machine: &DevMachine) -> Option<Wait> {
+        local_volumes::protection(&self.volumes, machine, self.cluster.as_ref()?, Some(&self.pool))
     }
 }
 
@@ -119,8 +151,20 @@ impl Reconciler {
         };
         let files = cluster.iter().flat_map(|c| &c.spec.files).chain(&pool.spec.files).collect::<Vec<_>>();
         let contents = file_contents::read(&ctx.client, &namespace, &files).await?;
-        let mut scope = PoolScope { pool, cluster, machines, contents, skewed };
+        let mut scope =
+            PoolScope { pool, cluster, machines, contents, skewed, volumes: local_volumes::not_read() };
         let mut decision = self.decide(&scope);
+        if let (Some(cluster), Ok(plan)) = (&scope.cluster, &decision)
+            && (plan.has_changes() || !plan.kept.is_empty())
+        {
+            decision = match local_volumes::read(cluster, ctx).await {
+                Ok(volumes) => {
+                    scope.volumes = volumes;
+                    self.decide(&scope)
+                }
+                Err(error) => Err(ReadySummary::Stalled(Reason::OperatorOutdated, error.to_string())),
+            };
+        }
         if machines::has_orphaned(&scope) || decision.as_ref().is_ok_and(PoolPlan::has_changes) {
             scope.machines = machines::list(&scope.pool, ctx).await?;
             if machines::delete_orphaned(&scope, ctx).await? {
@@ -145,8 +189,9 @@ impl Reconciler {
         if let Some(error) = error {
             return Err(error);
         }
-        // No watch reports that the Secret exists.
-        let interval = if scope.contents.is_ok() { RESYNC_INTERVAL } else { RETRY_INTERVAL };
+        // No watch reports that the Secret exists, or that a volume no longer does.
+        let interval =
+            if scope.contents.is_ok() && plan.kept.is_empty() { RESYNC_INTERVAL } else { RETRY_INTERVAL };
         let interval = jitter(&*ctx.random, interval);
         Ok(Action::requeue(postponed.map_or(interval, |postponed| postponed.min(interval))))
     }
@@ -193,6 +238,7 @@ async fn reconcile_delete(
         machines,
         contents: Ok(FileContents::new()),
         skewed: BTreeSet::new(),
+        volumes: local_volumes::not_read(),
     };
     let status = status::build(&scope, &PoolPlan::default(), Some(summary), None, ctx.clock.now());
     write_status(api, &scope.pool, status).await?;

@@ -1,16 +1,18 @@
-//! Decides which machines a pool needs, and creates or deletes them.
+//! Decides which machines a pool needs, and creates, resizes or deletes them.
 
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
-    DesiredPowerState, DevCluster, DevMachine, DevMachineSpec, LocalReference, MachineRole,
+    DesiredPowerState, DevCluster, DevMachine, DevMachineSpec, LocalReference, MachineRole, MachineSize,
     NetworkConnection, NodePool,
 };
 use seedbed_planner::conditions::ReadySummary;
-use seedbed_planner::names;
+use seedbed_planner::machine::Outage;
 use seedbed_planner::node_pool::{self, DeletionProgress, Effect, PoolMachine, PoolPlan, Rollout};
 use seedbed_planner::upgrade::worker_version::format_versions;
+use seedbed_planner::{local_volumes, machine_template, names};
+use serde_json::json;
 
 use super::{PoolScope, Reconciler};
 use crate::cache::live;
@@ -44,6 +46,9 @@ impl Reconciler {
                 index: names::machine_index(&m.name_any(), &name),
                 // No machine is replaced during an upgrade.
                 up_to_date: active_upgrade.is_some() || scope.is_up_to_date(cluster, m),
+                protected: scope.protection(m).is_some(),
+                size: scope.size(m),
+                has_outage: Outage::of(&m.spec).is_some(),
                 ready: machine::is_ready(m),
                 deletion: if m.metadata.deletion_timestamp.is_some() {
                     DeletionProgress::Started
@@ -54,18 +59,20 @@ impl Reconciler {
                 },
             })
             .collect();
-        let mut plan = node_pool::decide(replicas, rollout, &machines);
+        let reserved = local_volumes::reserved_indices(&scope.volumes, &name);
+        let mut plan = node_pool::decide(replicas, rollout, &machines, &reserved);
         if let Some(upgrade) = active_upgrade {
             if !plan.create.is_empty() {
                 plan.blocked_by_upgrade = Some(upgrade.name_any());
             }
             // A new machine would lack what the upgrade has prepared on the others.
             plan.create.clear();
+            plan.resize.clear();
         }
         Ok(plan)
     }
 
-    /// Creates and deletes the machines of the plan.
+    /// Creates, resizes and deletes the machines of the plan.
     pub(super) async fn execute(
         &self,
         plan: &PoolPlan,
@@ -74,7 +81,7 @@ impl Reconciler {
     ) -> Result<(), ReconcileError> {
         let (ctx, pool) = (&*self.ctx, &scope.pool);
         let api = Api::<DevMachine>::namespaced(ctx.client.clone(), &metadata::namespace(pool));
-        if !plan.create.is_empty() {
+        if !plan.create.is_empty() || !plan.resize.is_empty() {
             ensure_cluster_exists(cluster, ctx).await?;
             // The cache may lack an active upgrade, for example one whose status was just lost.
             if upgrade_journal::is_locked(&ctx.client, cluster).await? {
@@ -83,12 +90,14 @@ impl Reconciler {
             }
         }
         let version = version_of_new_workers(scope, cluster, ctx);
-        let Some(hash) = scope.template_hash(cluster, &version) else {
+        let Some(template) = scope.template(cluster) else {
             return Ok(());
         };
+        let hash = machine_template::worker_hash(&cluster.spec, &pool.spec, &version, template.contents);
         let release = ctx.caches.release_ref(cluster, &version);
         for index in &plan.create {
-            let machine = new_machine(pool, cluster, *index, &version, &hash, release.clone());
+            let mut machine = new_machine(pool, cluster, *index, &version, &hash, release.clone());
+            machine.metadata.annotations = Some(template.annotations());
             let name = machine.name_any();
             // A machine with this name may exist: it was created after the list was read, or by a user. The
             // next reconcile finds it.
@@ -97,6 +106,11 @@ impl Reconciler {
                 created.map_err(|error| ReconcileError::api(format!("DevMachine {name}: create"), error))
             };
             effect::execute(describe(&machine), Effect::CreateMachine, work).await?;
+        }
+        for machine in scope.machines.iter().filter(|m| plan.resize.contains(&m.name_any())) {
+            let size = json!(MachineSize::from(&pool.spec.machine)).to_string();
+            let work = ctx.writes.annotate(&ctx.client, machine, json!({names::SIZE_ANNOTATION: size}));
+            effect::execute(describe(machine), Effect::ResizeMachine, work).await?;
         }
         for machine in scope.machines.iter().filter(|m| plan.delete.contains(&m.name_any())) {
             let uid = metadata::uid(machine);
@@ -117,6 +131,9 @@ fn usable_cluster<'a>(scope: &'a PoolScope, ctx: &ControllerContext) -> Result<&
     };
     if cluster.metadata.deletion_timestamp.is_some() {
         return Err(ReadySummary::Progressing(Reason::Deleting, "the cluster is being deleted".to_owned()));
+    }
+    if let Err(error) = scope.machines.iter().try_for_each(machine::check_format) {
+        return Err(ReadySummary::Stalled(Reason::OperatorOutdated, error.to_string()));
     }
     if cluster.spec.paused {
         return Err(ReadySummary::Degraded(

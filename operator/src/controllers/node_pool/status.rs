@@ -1,13 +1,16 @@
 //! Builds the status of a `NodePool`, without I/O.
 
 use jiff::Timestamp;
-use seedbed_crds::NodePoolStatus;
 use seedbed_crds::conditions::{Reason, condition};
+use seedbed_crds::{DevMachine, NodePoolStatus};
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
-use seedbed_planner::node_pool::PoolPlan;
+use seedbed_planner::decision::Wait;
+use seedbed_planner::node_pool::{PoolPlan, Size};
 
 use super::PoolScope;
 use super::machines::selector;
+use crate::kube_ext::metadata;
+use crate::resources::machine;
 use crate::resources::worker_readiness::WorkerReadiness;
 
 /// Returns the status after a reconcile. `problem` replaces the summary of the machines.
@@ -21,9 +24,22 @@ pub fn build(
     let PoolScope { pool, cluster, machines, .. } = scope;
     let old = pool.status.clone().unwrap_or_default();
     let workers = WorkerReadiness::new(machines);
-    let is_current = |m: &&_| cluster.as_ref().is_some_and(|cluster| scope.is_up_to_date(cluster, m));
+    let missing_settings =
+        |m: &DevMachine| cluster.as_ref().and_then(|cluster| machine::missing_settings(m, cluster));
+    let is_current = |m: &&DevMachine| {
+        cluster.as_ref().is_some_and(|cluster| scope.is_up_to_date(cluster, m))
+            && scope.size(m) == Size::Current
+            && missing_settings(m).is_none()
+    };
     let current = i32::try_from(machines.iter().filter(is_current).count()).unwrap_or(i32::MAX);
-    let summary = problem.unwrap_or_else(|| summarize(pool.spec.replicas, &workers, current, plan));
+    let kept = kept(scope, plan);
+    let summary = problem.unwrap_or_else(|| match kept.clone() {
+        Some(Wait { stalled: true, reason, message, .. }) => ReadySummary::Stalled(reason, message),
+        Some(Wait { reason, message, .. }) => ReadySummary::Unknown(reason, message),
+        None => {
+            summarize(pool.spec.replicas, &workers, current, plan, machines.iter().find_map(missing_settings))
+        }
+    });
     let mut updates = summary.conditions();
     let total = workers.total;
     let type_ = condition::UP_TO_DATE;
@@ -31,6 +47,8 @@ pub fn build(
         ConditionUpdate::new(type_, Status::Unknown, Reason::SecretNotFound, message.clone())
     } else if cluster.is_some() && current == total {
         ConditionUpdate::new(type_, true, Reason::AsExpected, "all machines are up to date")
+    } else if let Some(wait) = kept {
+        ConditionUpdate::new(type_, false, wait.reason, wait.message)
     } else {
         let message = format!("{current} of {total} machines are up to date");
         ConditionUpdate::new(type_, false, Reason::RollingOut, message)
@@ -52,7 +70,24 @@ pub fn build(
     }
 }
 
-fn summarize(desired: i32, workers: &WorkerReadiness, current: i32, plan: &PoolPlan) -> ReadySummary {
+/// Returns why machines stay that the pool would delete otherwise.
+fn kept(scope: &PoolScope, plan: &PoolPlan) -> Option<Wait> {
+    let machines = scope.machines.iter().filter(|machine| plan.kept.contains(&metadata::name(*machine)));
+    let mut protections: Vec<Wait> = machines.filter_map(|machine| scope.protection(machine)).collect();
+    protections.sort_by(|a, b| a.message.cmp(&b.message));
+    protections
+        .into_iter()
+        .reduce(|all, next| Wait { message: format!("{}; {}", all.message, next.message), ..all })
+}
+
+/// `settings` describes a machine that lacks the cluster's.
+fn summarize(
+    desired: i32,
+    workers: &WorkerReadiness,
+    current: i32,
+    plan: &PoolPlan,
+    settings: Option<String>,
+) -> ReadySummary {
     let (total, ready) = (workers.total, workers.ready);
     if let Some(upgrade) = &plan.blocked_by_upgrade {
         let message = format!(
@@ -62,6 +97,7 @@ fn summarize(desired: i32, workers: &WorkerReadiness, current: i32, plan: &PoolP
     }
     if current < total {
         let message = format!("{current} of {total} machines are up to date, {ready} of {desired} are Ready");
+        let message = [message].into_iter().chain(settings).collect::<Vec<_>>().join("; ");
         return ReadySummary::Progressing(Reason::RollingOut, workers.with_cause(message));
     }
     if total != desired || plan.has_changes() {
@@ -119,7 +155,14 @@ mod tests {
         problem: Option<ReadySummary>,
     ) -> NodePool {
         let (cluster, contents) = (Some(new_cluster()), Ok(FileContents::new()));
-        let scope = PoolScope { pool, cluster, machines, contents, skewed: BTreeSet::new() };
+        let scope = PoolScope {
+            pool,
+            cluster,
+            machines,
+            contents,
+            skewed: BTreeSet::new(),
+            volumes: crate::reconcile::local_volumes::not_read(),
+        };
         let status = build(&scope, plan, problem, None, Timestamp::UNIX_EPOCH);
         NodePool { status: Some(status), ..scope.pool }
     }

@@ -53,7 +53,9 @@ impl SimulationRun {
                 let _ = env.patch_spec("NodePool", POOLS[*pool].0, &json!({"replicas": replicas}));
             }
             Action::ResizePool(pool, gib) => {
-                let spec = json!({"machine": {"memory": format!("{gib}Gi")}});
+                // Another memory restarts the workers. With an odd size they get another disk too, which replaces them.
+                let spec =
+                    json!({"machine": {"memory": format!("{gib}Gi"), "disk": format!("{}Gi", 20 + gib % 2)}});
                 let _ = env.patch_spec("NodePool", POOLS[*pool].0, &spec);
             }
             Action::SetUpgradeStrategy(pool, replace) => {

@@ -136,7 +136,7 @@ impl CallMatcher {
     }
 }
 
-const HOST_METHODS: [&str; 22] = [
+const HOST_METHODS: [&str; 23] = [
     "ensure_network",
     "reserve_address",
     "release_address",
@@ -158,6 +158,7 @@ const HOST_METHODS: [&str; 22] = [
     "network",
     "shutdown_domain",
     "suspend_domain",
+    "resize_domain",
     "set_link",
 ];
 

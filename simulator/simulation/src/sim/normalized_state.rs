@@ -115,6 +115,8 @@ fn machine(object: &Value) -> String {
         fields.remove("releaseRef");
         fields.remove("templateHash");
     }
+    // A pool changes these in place.
+    spec["machine"]["memory"] = status["size"]["memory"].clone();
     format!(
         "DevMachine {} {} finalizers={} labels={} spec={} phase={} power={} bootstrap={} owners={}",
         group(path(object, &["metadata", "name"]).unwrap_or_default()),

@@ -54,7 +54,7 @@ pub(crate) enum Action {
     /// Creates a node pool.
     CreatePool(usize, u64),
     ScalePool(usize, u64),
-    /// Sets the memory of the pool's machines in GiB.
+    /// Sets the memory of the pool's machines in GiB, and a disk size that follows from it.
     ResizePool(usize, u64),
     /// Sets the pool's upgrade strategy: `Replace` if true, otherwise `InPlace`.
     SetUpgradeStrategy(usize, bool),

@@ -130,6 +130,10 @@ pub const LOST_QUORUM: Scenario =
 pub const OUTAGES: Scenario =
     Scenario { name: "outages", prepare: |_| {}, perform: |run| outages(run).boxed_local() };
 
+/// Changes the size and the SSH keys of a worker that an earlier operator created. Its first job fails.
+pub const IN_PLACE: Scenario =
+    Scenario { name: "in place", prepare: |_| {}, perform: |run| in_place(run).boxed_local() };
+
 /// Upgrades a cluster that has a pod on its worker and an upgrade check.
 pub const UPGRADE: Scenario =
     Scenario { name: "upgrade", prepare: |_| {}, perform: |run| upgrade(run).boxed_local() };
@@ -309,6 +313,24 @@ async fn unhealthy_machine(run: &mut ScenarioRun) {
     patch_spec(run, "DevCluster", "demo", &json!({"machineHealthCheck": {"nodeNotReadySeconds": 60}}));
     run.env.host().machines.set_isolated("default.demo-w-0", true);
     run.until("replaced", async |env| env.get("DevMachine", "demo-w-0").is_none()).await;
+    until_ready(run, 2).await;
+}
+
+async fn in_place(run: &mut ScenarioRun) {
+    create(run).await;
+    let worker = |env: &Environment| env.get("DevMachine", "demo-w-0").unwrap_or_default();
+    let _ = run.env.patch("DevMachine", "demo-w-0", &json!({"metadata": {"annotations": null}}));
+    run.until("recorded", async |env| worker(env)["metadata"]["annotations"].is_object()).await;
+    patch_spec(run, "NodePool", "demo-w", &json!({"machine": {"memory": "3Gi"}}));
+    run.until("resized", async |env| worker(env)["status"]["size"]["memory"] == "3072Mi").await;
+    until_ready(run, 2).await;
+    run.env.host().machines.fail_jobs("default.demo-w-0", 1, Failure::Late);
+    patch_spec(run, "DevCluster", "demo", &json!({"ssh": {"authorizedKeys": ["ssh-ed25519 AAAA"]}}));
+    run.until("updated", async |env| {
+        let is_updated = |update: &Value| update.is_object() && update["token"].is_null();
+        env.list("DevMachine").iter().all(|machine| is_updated(&machine["status"]["settings"]))
+    })
+    .await;
     until_ready(run, 2).await;
 }
 

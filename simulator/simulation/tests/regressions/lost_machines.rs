@@ -30,10 +30,6 @@ fn set_others(env: &Environment, spec: &Value) {
     }
 }
 
-fn uids(env: &Environment) -> Vec<Value> {
-    env.list("DevMachine").iter().map(|machine| machine["metadata"]["uid"].clone()).collect()
-}
-
 fn replaced(env: &Environment, before: &[Value]) -> usize {
     assert_eq!(uids(env).len(), before.len());
     uids(env).iter().filter(|uid| !before.contains(uid)).count()

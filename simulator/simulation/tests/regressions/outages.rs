@@ -151,3 +151,23 @@ async fn worker_that_is_replaced_without_the_api_gets_a_new_node() {
     let node = get_in_child(&env, "nodes", "", WORKER).unwrap();
     assert_eq!(node["spec"]["providerID"], env.get("DevMachine", WORKER).unwrap()["status"]["providerID"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn health_check_does_not_count_an_outage_of_the_api() {
+    let env = environment();
+    let _operator = env.start_operator();
+    ready_with(&env, 1).await;
+    env.patch_spec("DevCluster", "demo", &json!({"machineHealthCheck": {"nodeNotReadySeconds": 60}}))
+        .unwrap();
+    let (before, domain) = (uids(&env), format!("default.{WORKER}"));
+    env.host().machines.set_isolated(&domain, true);
+    until(&env, "not Ready", async |env| !is_ready(env, "DevMachine", WORKER)).await;
+    env.set_partitioned(child_address(&env), true);
+    sleep(Duration::from_mins(5)).await;
+    env.set_partitioned(child_address(&env), false);
+    // The kubelet reports a little later than the operator looks.
+    sleep(Duration::from_secs(45)).await;
+    env.host().machines.set_isolated(&domain, false);
+    sleep(Duration::from_mins(15)).await;
+    assert_eq!(uids(&env), before);
+}

@@ -26,6 +26,7 @@ pub(super) async fn run(host: &dyn Hypervisor, fixture: &Fixture, report: &mut R
         "a domain that is off cannot be suspended or disconnected",
         powered_off(host, &spec, &nic).await,
     );
+    report.add("a domain is resized while it is off", resized(host, fixture, &spec).await);
     report.add("a suspended guest is resumed", suspended(host, &spec).await);
     report.add("a disconnected guest is connected again", disconnected(host, &spec, &nic).await);
     report.add("a guest is asked to shut down", shut_down(host, fixture, &spec).await);
@@ -46,6 +47,20 @@ async fn powered_off(host: &dyn Hypervisor, spec: &DomainSpec, nic: &NicSpec) ->
         ensure(matches!(result, Err(HypervisorError::OperationFailed { .. })), || format!("{result:?}"))?;
     }
     Ok(host.shutdown_domain(&spec.name, &spec.owner).await?)
+}
+
+async fn resized(host: &dyn Hypervisor, fixture: &Fixture, spec: &DomainSpec) -> Result<(), Failure> {
+    let (cpus, memory) = (spec.cpus + 1, spec.memory_bytes + (64 << 20));
+    conflict(
+        "resizing a domain of another machine",
+        &host.resize_domain(&spec.name, &fixture.owner(1), cpus, memory).await,
+    )?;
+    host.resize_domain(&spec.name, &spec.owner, cpus, memory).await?;
+    host.start_domain(&spec.name, &spec.owner).await?;
+    let found = host.domain(&spec.name).await?.map(|info| (info.cpus, info.memory_bytes, info.owner));
+    equal("size and owner", &found, &Some((cpus, memory, Some(spec.owner.clone()))))?;
+    let running = host.resize_domain(&spec.name, &spec.owner, spec.cpus, spec.memory_bytes).await;
+    ensure(matches!(running, Err(HypervisorError::OperationFailed { .. })), || format!("{running:?}"))
 }
 
 async fn suspended(host: &dyn Hypervisor, spec: &DomainSpec) -> Result<(), Failure> {

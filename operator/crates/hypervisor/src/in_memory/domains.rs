@@ -46,6 +46,24 @@ impl State {
         Ok(())
     }
 
+    pub(super) fn resize_domain(
+        &mut self,
+        name: &str,
+        owner: &Owner,
+        cpus: u32,
+        memory_bytes: u64,
+    ) -> Result<(), CallError> {
+        self.owned(name, owner)?;
+        let domain =
+            self.domains.get_mut(name).ok_or_else(|| CallError::NotFound(format!("domain {name}")))?;
+        if domain.power != PowerState::Off {
+            return Err(CallError::OperationFailed(format!("domain {name} is not off; destroy it first")));
+        }
+        (domain.spec.cpus, domain.spec.memory_bytes) = (cpus, memory_bytes);
+        self.changes.push(Change::DefinitionChanged(name.to_owned()));
+        Ok(())
+    }
+
     pub(super) fn start_domain(&mut self, name: &str, owner: &Owner) -> Result<(), CallError> {
         let domain = self.owned(name, owner)?.ok_or_else(|| CallError::NotFound(format!("domain {name}")))?;
         let spec = match domain.power {

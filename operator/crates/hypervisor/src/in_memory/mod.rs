@@ -391,6 +391,9 @@ impl Hypervisor for InMemoryHypervisor {
                 }
                 Ok(())
             }
+            HostRequest::ResizeDomain { name, owner, cpus, memory_bytes } => {
+                self.try_update(operation, |state| state.resize_domain(name, owner, *cpus, *memory_bytes))
+            }
             HostRequest::SuspendDomain { name, owner } => {
                 self.try_update(operation, |state| state.suspend_domain(name, owner))
             }

@@ -8,7 +8,7 @@ use virt::sys;
 use super::errors::{ErrorKind, classify};
 use super::session::Session;
 use super::xml::{
-    BootPaths, DiskXml, Driver, NAMESPACE, PoolVolumes, parse_domain, parse_metadata, render_domain,
+    BootPaths, DiskXml, Driver, NAMESPACE, PoolVolumes, parse_domain, parse_metadata, render_domain, resized,
 };
 use crate::{Boot, DomainInfo, DomainSpec, DomainType, HypervisorError, Owner, PowerState};
 
@@ -33,6 +33,8 @@ impl Session {
         match self.domain_info(&domain) {
             // Deleted since it was looked up.
             Err(HypervisorError::NotFound { .. }) => Ok(None),
+            // Metadata of a later operator is an error here. In lists it is not, because other seed clusters can use the host.
+            Ok(found) if found.owner.is_none() => self.metadata(&domain).map(|_| Some(found)),
             found => found.map(Some),
         }
     }
@@ -70,6 +72,22 @@ impl Session {
             render_domain(spec, volumes, self.driver).map_err(|error| self.xml_error(&error))?
         };
         self.connect.define_domain_xml(&xml).map(drop).map_err(|error| self.map_error(&error))
+    }
+
+    pub(super) fn resize_domain(
+        &self,
+        name: &str,
+        owner: &Owner,
+        cpus: u32,
+        memory_bytes: u64,
+    ) -> Result<(), HypervisorError> {
+        let map_error = |error| self.map_error(&error);
+        let domain =
+            self.owned_domain(name, owner)?.ok_or_else(|| self.not_found(format!("domain {name}")))?;
+        self.check_off(name, &domain)?;
+        let xml =
+            domain.xml_desc(sys::VIR_DOMAIN_XML_INACTIVE | sys::VIR_DOMAIN_XML_SECURE).map_err(map_error)?;
+        self.connect.define_domain_xml(&resized(&xml, cpus, memory_bytes)).map(drop).map_err(map_error)
     }
 
     pub(super) fn start_domain(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {

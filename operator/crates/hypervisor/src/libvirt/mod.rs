@@ -223,6 +223,9 @@ impl Session {
             HostRequest::DefineDomain { spec } => self.define_domain(spec),
             HostRequest::StartDomain { name, owner } => self.start_domain(name, owner),
             HostRequest::ShutdownDomain { name, owner } => self.shutdown_domain(name, owner),
+            HostRequest::ResizeDomain { name, owner, cpus, memory_bytes } => {
+                self.resize_domain(name, owner, *cpus, *memory_bytes)
+            }
             HostRequest::SuspendDomain { name, owner } => self.suspend_domain(name, owner),
             HostRequest::SetLink { domain, owner, nic, connected } => {
                 self.set_link(domain, owner, nic, *connected)

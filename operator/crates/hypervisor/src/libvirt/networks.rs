@@ -8,7 +8,9 @@ use virt::network::Network;
 use virt::sys;
 
 use super::session::Session;
-use super::xml::{Driver, NAMESPACE, NetworkXml, parse_network, render_network, render_reservation};
+use super::xml::{
+    Driver, NAMESPACE, NetworkXml, check_format, parse_network, render_network, render_reservation,
+};
 use crate::{HypervisorError, NetworkInfo, NetworkSpec, Owner, Reservation};
 
 /// Selects the only `<ip>` element that has DHCP, or can have it.
@@ -35,6 +37,11 @@ impl Session {
         match self.network_info(&network) {
             // Deleted since it was looked up.
             Err(HypervisorError::NotFound { .. }) => Ok(None),
+            // Metadata of a later operator is an error here. In lists it is not, because other seed clusters can use the host.
+            Ok(found) if found.owner.is_none() => {
+                let xml = network.xml_desc(0).map_err(|error| self.map_error(&error))?;
+                check_format(&xml).map(|()| Some(found)).map_err(|error| self.xml_error(&error))
+            }
             found => found.map(Some),
         }
     }

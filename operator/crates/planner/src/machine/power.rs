@@ -3,7 +3,7 @@
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{DesiredPowerState, DevMachineSpec, NetworkConnection};
 
-use super::{Decision, Domain, Effect, MachineObservation, Power, decide_bootstrap};
+use super::{Decision, Domain, Effect, MachineObservation, Power, decide_bootstrap, resize};
 use crate::decision::{RequeueHint, wait};
 
 /// An outage that a user wants, because of which the machine has no Ready node.
@@ -65,6 +65,10 @@ pub(super) fn decide(observed: &MachineObservation, domain: &Domain) -> Decision
     let outage = Outage::new(desired, observed.desired_connection);
     match (domain.power, observed.restart) {
         (Power::Off | Power::Crashed, Some(_)) => Decision::Run(Effect::CompleteRestart),
+        (Power::Off, None) if let Some(decision) = resize::decide_off(observed) => decision,
+        (Power::Running, None) if observed.resize.is_some() && observed.shutdown != Shutdown::NotStarted => {
+            shut_down(observed, domain)
+        }
         (Power::Running | Power::Paused, Some(Restart::Clean)) => shut_down(observed, domain),
         (Power::Off | Power::Crashed, None) if desired == DesiredPowerState::Running => {
             Decision::Run(Effect::StartDomain)

@@ -15,6 +15,7 @@ fn new_machine(role: MachineRole) -> MachineObservation {
         desired_connection: NetworkConnection::Connected,
         restart: None,
         shutdown: Shutdown::NotStarted,
+        resize: None,
         control_plane_missing: false,
         capacity: Observed::Known(Ok(())),
         release: Observed::Known(Ok(())),
@@ -73,6 +74,7 @@ fn execute(effect: Effect, observed: &mut MachineObservation) {
                 message: String::new(),
                 settings_applied: false,
                 cordoned: false,
+                cordoned_for_resize: false,
             }));
         }
         Effect::RecordFailure => {
@@ -391,6 +393,7 @@ fn running_machine() -> MachineDeletion {
             message: String::new(),
             settings_applied: true,
             cordoned: false,
+            cordoned_for_resize: false,
         })),
         drain: Observed::Known(Drain { remaining: 2, blocked: None }),
         domain: Observed::Known(Some(domain(Power::Running))),

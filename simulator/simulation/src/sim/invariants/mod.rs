@@ -475,6 +475,8 @@ impl State {
                 if let Some(token) = path(object, &["status", "bootstrap", "token"]) {
                     self.machine_tokens.insert(id.clone(), token.to_owned());
                 }
+                self.recorded_tokens
+                    .extend(path(object, &["status", "settings", "token"]).map(str::to_owned));
                 if before.is_some_and(|before| !is_ready(before)) {
                     self.not_ready.insert(id.clone(), now);
                 }
@@ -489,11 +491,13 @@ impl State {
     }
 }
 
-/// Returns true if a user halted, suspended, isolated or restarts the machine.
+/// Returns true if a user halted, suspended, isolated or restarts the machine, or if it shuts down to get another size.
 fn has_outage(machine: &Value) -> bool {
     let spec = &machine["spec"];
+    let is_resized = !machine["metadata"]["annotations"]["seedbed.dev/size"].is_null();
     ["Halted", "Suspended"].iter().any(|state| spec["powerState"] == *state)
         || spec["network"] == "Isolated"
+        || is_resized && !machine["status"]["shutdownStartedAt"].is_null()
         || !machine["metadata"]["annotations"]["seedbed.dev/restart"].is_null()
 }
 
@@ -693,7 +697,7 @@ fn deletion_violation(
         return None;
     }
     let desired = pool["spec"]["replicas"].as_u64().unwrap_or_default();
-    let current = machine["spec"]["machine"] == pool["spec"]["machine"];
+    let current = machine["spec"]["machine"]["disk"] == pool["spec"]["machine"]["disk"];
     let left = objects
         .all("DevMachine")
         .filter(|m| owner(m, "NodePool").as_deref() == Some(uid(pool)) && !is_being_deleted(m))

@@ -39,9 +39,9 @@ pub(crate) fn order_violation(call: &Call, contents: &Inventory) -> Option<Strin
 pub(crate) fn foreign_object(call: &Call, contents: &Inventory) -> Option<String> {
     let of = call.owner.as_ref()?;
     match call.verb.as_str() {
-        "define_domain" | "start_domain" | "shutdown_domain" | "suspend_domain" | "set_link"
-        | "destroy_domain" | "undefine_domain" | "attach_disk" | "detach_disk" | "create_snapshot"
-        | "commit_snapshot" | "revert_to_snapshot" => {
+        "define_domain" | "resize_domain" | "start_domain" | "shutdown_domain" | "suspend_domain"
+        | "set_link" | "destroy_domain" | "undefine_domain" | "attach_disk" | "detach_disk"
+        | "create_snapshot" | "commit_snapshot" | "revert_to_snapshot" => {
             let found = contents.domains.iter().find(|d| d.name == call.object)?;
             let is_its = found.owner.as_ref().is_some_and(|owner| owner.same_machine(of));
             (!is_its).then(|| format!("changes domain {}, which has another owner", found.name))

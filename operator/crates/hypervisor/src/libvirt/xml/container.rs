@@ -14,9 +14,9 @@ const INIT_WITH_DISKS: &str = include_str!("../container-disks.sh");
 /// Directory in a container machine with the host's raw images, read-only.
 pub(crate) const IMAGES_DIR: &str = "/var/lib/seedbed/images";
 /// Environment variable that passes the number of processors to [`INIT`].
-const CPUS: &str = "SEEDBED_CPUS";
+pub(super) const CPUS: &str = "SEEDBED_CPUS";
 /// Period in microseconds in which the kernel enforces the processor quota: the kernel's default.
-const CPU_PERIOD: u32 = 100_000;
+pub(super) const CPU_PERIOD: u32 = 100_000;
 
 /// Paths on the host and other input for the definition of a container machine.
 #[derive(Debug, Clone, Copy)]

@@ -16,6 +16,11 @@ pub(crate) enum XmlError {
     Character(String),
     #[error("the host returned invalid XML: {0}")]
     Syntax(String),
+    /// Seedbed's metadata has a format of a later version.
+    #[error(
+        "found metadata of format version {0}; a later version of the operator wrote it, so this one changes nothing: install that version"
+    )]
+    NewerFormat(String),
     /// A required part is missing or invalid.
     #[error("the host returned unexpected XML: found {found}, expected {expected}")]
     Content { found: String, expected: String },

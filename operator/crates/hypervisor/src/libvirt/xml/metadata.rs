@@ -9,11 +9,16 @@ pub(crate) const NAMESPACE: &str = "https://seedbed.dev/libvirt/v1";
 /// per namespace.
 pub(crate) const ATTACHED_NAMESPACE: &str = "https://seedbed.dev/libvirt/attached/v1";
 const ELEMENT: &str = "owner";
+/// The attribute with the version of the metadata's format, which includes the names of the machine's volumes. Without it, the
+/// version is 1.
+const FORMAT: &str = "format-version";
+const FORMAT_VERSION: &str = "1";
 
 /// Renders the `<metadata>` element.
 pub(super) fn metadata(owner: &Owner, spec_hash: Option<&str>) -> Element {
     let mut element = Element::new(&format!("seedbed:{ELEMENT}"))
         .attribute("xmlns:seedbed", NAMESPACE)
+        .attribute(FORMAT, FORMAT_VERSION)
         .attribute("namespace", &owner.namespace)
         .attribute("cluster", &owner.cluster)
         .attribute("cluster-uid", &owner.cluster_uid);
@@ -32,19 +37,32 @@ pub(super) fn metadata(owner: &Owner, spec_hash: Option<&str>) -> Element {
 }
 
 /// Reads the owner and spec hash from the `<metadata>` of a domain or network. Ignores an element without a
-/// cluster UID, because nothing may be deleted without one.
+/// cluster UID or of a later format, because nothing may be deleted without a proof of its owner.
 pub(super) fn owner_of(root: &Element) -> (Option<Owner>, Option<String>) {
-    root.get("metadata")
-        .and_then(|metadata| {
-            metadata.all(ELEMENT).find(|child| child.namespace.as_deref() == Some(NAMESPACE))
-        })
-        .map_or((None, None), read)
+    owner_element(root).filter(|element| check_version(element).is_ok()).map_or((None, None), read)
+}
+
+/// Fails if a domain or network has metadata of a later format.
+pub(crate) fn check_format(xml: &str) -> Result<(), XmlError> {
+    owner_element(&Element::parse(xml)?).map_or(Ok(()), check_version)
 }
 
 /// Parses the element with the owner and spec hash, as libvirt returns it by itself.
 pub(crate) fn parse_metadata(xml: &str) -> Result<(Option<Owner>, Option<String>), XmlError> {
     let element = Element::parse(xml)?;
+    check_version(&element)?;
     Ok(if element.name == ELEMENT { read(&element) } else { (None, None) })
+}
+
+fn owner_element(root: &Element) -> Option<&Element> {
+    root.get("metadata")?.all(ELEMENT).find(|child| child.namespace.as_deref() == Some(NAMESPACE))
+}
+
+fn check_version(element: &Element) -> Result<(), XmlError> {
+    match element.value(FORMAT) {
+        None | Some(FORMAT_VERSION) => Ok(()),
+        Some(found) => Err(XmlError::NewerFormat(found.to_owned())),
+    }
 }
 
 fn read(element: &Element) -> (Option<Owner>, Option<String>) {

@@ -1,17 +1,16 @@
-//! The template that a machine is created from, and its hash, which detects changes.
+//! Version 1 of the hash of a machine's template, in `spec.templateHash`: everything that the machine is created with.
+//!
+//! It is the digest of JSON, so the names, the order and the serialization of all fields here and in the API's types are part of
+//! it. Machines that have no other hash are replaced if it changes; `tests/released.rs` pins it.
 
 use std::collections::BTreeMap;
 
-use seedbed_crds::{
-    DevClusterSpec, DevMachineSpec, KubeadmDocument, MachineResources, MachineRole, NodePoolSpec,
-};
+use seedbed_crds::{DevClusterSpec, DevMachineSpec, MachineResources, MachineRole, NodePoolSpec};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
+use super::{FileContents, applies_to_role};
 use crate::names;
-
-/// File contents from Secrets, by Secret and key.
-pub type FileContents = BTreeMap<(String, String), Vec<u8>>;
 
 /// Returns the hash of the control plane's template. `contents` contains those of all its files.
 pub fn control_plane_hash(cluster: &DevClusterSpec, contents: &FileContents) -> String {
@@ -21,7 +20,7 @@ pub fn control_plane_hash(cluster: &DevClusterSpec, contents: &FileContents) -> 
 
 /// Returns true if a control plane machine has the cluster's current settings. Version and release do not count, because upgrades
 /// change them in place.
-pub fn has_current_settings(
+pub(super) fn has_current_settings(
     machine: &DevMachineSpec,
     cluster: &DevClusterSpec,
     contents: &FileContents,
@@ -36,10 +35,7 @@ pub fn has_current_settings(
     })
 }
 
-/// Returns the hash of the pool's template with that version. The template contains everything that cannot
-/// change while a worker runs, so labels are not part of it. To check whether a machine is up to date, pass
-/// the version that it was created with: upgrades change the version in place. `contents` contains those of all
-/// files of the cluster and the pool.
+/// Returns the hash of the pool's template with that version. `contents` contains those of all files of the cluster and the pool.
 pub fn worker_hash(
     cluster: &DevClusterSpec,
     pool: &NodePoolSpec,
@@ -132,17 +128,6 @@ impl<'a> Template<'a> {
                 &cluster.release_ref,
             )),
         }
-    }
-}
-
-/// Returns true if a patch of that document affects machines with that role.
-fn applies_to_role(target: KubeadmDocument, role: MachineRole) -> bool {
-    match target {
-        KubeadmDocument::JoinConfiguration => role == MachineRole::Worker,
-        KubeadmDocument::InitConfiguration
-        | KubeadmDocument::ClusterConfiguration
-        | KubeadmDocument::KubeProxyConfiguration => role == MachineRole::ControlPlane,
-        KubeadmDocument::KubeletConfiguration => true,
     }
 }
 

@@ -1,0 +1,42 @@
+//! The job that gives a running node other SSH keys and settings of containerd.
+
+use seedbed_crds::Containerd;
+use seedbed_guest_agent::GuestFile;
+
+use crate::containerd::{self, ContainerdError, PROXY_DROP_IN, REGISTRY_HOSTS_DIR, TRUSTED_CAS_DIR};
+use crate::job::JobFiles;
+
+/// The first line of the job's script.
+pub const FIRST_LINE: &str = "job='update-settings'\n";
+
+const SCRIPT: &str = include_str!("node_settings.sh");
+
+/// Renders the job. `user_paths` are those of the user's own files, which the job leaves alone. `token` identifies the job, and must
+/// not need quoting.
+pub fn render(
+    token: &str,
+    authorized_keys: &[String],
+    settings: &Containerd,
+    user_paths: &[&str],
+) -> Result<JobFiles, ContainerdError> {
+    // The guest deletes this directory when the job ends.
+    let input = format!("/run/seedbed/{token}/settings");
+    let mut files = containerd::files(settings)?;
+    files.retain(|file| !user_paths.contains(&file.path.as_str()));
+    for file in &mut files {
+        file.path.insert_str(0, &format!("{input}/files"));
+    }
+    files.push(GuestFile::public(
+        format!("{input}/keys"),
+        lines(authorized_keys.iter().map(|key| key.trim_end())),
+    ));
+    files.push(GuestFile::public(format!("{input}/user-paths"), lines(user_paths.iter().copied())));
+    let script = format!(
+        "{FIRST_LINE}input='{input}' root='' hosts='{REGISTRY_HOSTS_DIR}' authorities='{TRUSTED_CAS_DIR}' proxy='{PROXY_DROP_IN}'\n{SCRIPT}"
+    );
+    Ok(JobFiles { files, script })
+}
+
+fn lines<'a>(items: impl Iterator<Item = &'a str>) -> String {
+    items.flat_map(|item| [item, "\n"]).collect()
+}

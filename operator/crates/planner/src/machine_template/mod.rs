@@ -1,0 +1,216 @@
+//! The template that a machine is created from, and the hashes that detect changes of it.
+//!
+//! A change of the SSH keys or of containerd's settings reaches running machines, and one of processors or memory restarts them.
+//! Only a new machine can get any other change. Two annotations of a machine record the first and the last kind. Their hashes
+//! have version 2: they are made of the values alone, so that a change of the API's types does not change them.
+
+mod v1;
+
+use std::collections::BTreeMap;
+
+use seedbed_crds::{
+    Containerd, DevCluster, DevClusterSpec, DevMachine, DevMachineSpec, KubeadmDocument, MachineResources,
+    MachineRole, NodePoolSpec,
+};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use crate::names::{self, SETTINGS_ANNOTATION, TEMPLATE_ANNOTATION};
+pub use v1::{control_plane_hash, worker_hash};
+
+/// File contents from Secrets, by Secret and key.
+pub type FileContents = BTreeMap<(String, String), Vec<u8>>;
+
+/// What the specs say about the machines of a control plane or of a pool.
+#[derive(Debug, Clone, Copy)]
+pub struct Template<'a> {
+    /// The cluster.
+    pub cluster: &'a DevClusterSpec,
+    /// The pool; none for the control plane.
+    pub pool: Option<&'a NodePoolSpec>,
+    /// The contents of all files of both.
+    pub contents: &'a FileContents,
+}
+
+impl Template<'_> {
+    /// Returns the annotations of a machine that is created from the template.
+    pub fn annotations(&self) -> BTreeMap<String, String> {
+        BTreeMap::from([
+            (TEMPLATE_ANNOTATION.to_owned(), self.hash()),
+            (SETTINGS_ANNOTATION.to_owned(), settings_hash(self.cluster)),
+        ])
+    }
+
+    /// Returns true if the machine can get all of the template without being replaced. The version does not count, because
+    /// upgrades change it in place.
+    pub fn matches(&self, machine: &DevMachine) -> bool {
+        match annotation(machine, TEMPLATE_ANNOTATION) {
+            Some(hash) => hash == self.hash(),
+            None => self.recognize(&machine.spec).is_some(),
+        }
+    }
+
+    /// Returns the annotations of a machine that has only a hash of version 1, if that proves that it matches the template. The
+    /// hash includes SSH keys and settings of containerd, so the machine has to have either the current ones or none.
+    pub fn recognize(&self, machine: &DevMachineSpec) -> Option<BTreeMap<String, String>> {
+        let (cpus, memory) = (machine.machine.cpus, &machine.machine.memory);
+        let pool = self.pool.map(|pool| NodePoolSpec {
+            machine: MachineResources { cpus, memory: memory.clone(), ..pool.machine.clone() },
+            ..pool.clone()
+        });
+        let (ssh, containerd) = (&self.cluster.ssh, &self.cluster.containerd);
+        [(ssh, containerd), (&None, containerd), (ssh, &None), (&None, &None)].into_iter().find_map(
+            |(ssh, containerd)| {
+                let cluster = &DevClusterSpec {
+                    ssh: ssh.clone(),
+                    containerd: containerd.clone(),
+                    ..self.cluster.clone()
+                };
+                let matches = match &pool {
+                    Some(pool) => {
+                        worker_hash(cluster, pool, &machine.version, self.contents) == machine.template_hash
+                    }
+                    None => v1::has_current_settings(machine, cluster, self.contents),
+                };
+                matches.then(|| Template { cluster, ..*self }.annotations())
+            },
+        )
+    }
+
+    /// Returns the hash of the settings that only a new machine can get.
+    fn hash(&self) -> String {
+        let Self { cluster, pool, contents } = *self;
+        let (role, machine, taints) = match pool {
+            Some(pool) => (MachineRole::Worker, &pool.machine, Some(&pool.node_taints)),
+            None => {
+                let own = &cluster.control_plane;
+                (MachineRole::ControlPlane, &own.machine, own.node_taints.as_ref())
+            }
+        };
+        let disks: BTreeMap<_, _> =
+            machine.extra_disks.iter().map(|disk| (&disk.name, disk.size.bytes())).collect();
+        let files = cluster.files.iter().chain(pool.into_iter().flat_map(|pool| &pool.files)).map(|file| {
+            // A Secret of another name can have the same content.
+            let secret = file
+                .content_from
+                .as_ref()
+                .and_then(|from| contents.get(&(from.name.clone(), from.key.clone())));
+            let content = file.content.as_ref().map(String::as_bytes).or(secret.map(Vec::as_slice));
+            json!([
+                file.path,
+                u32::from_str_radix(&file.permissions, 8).ok(),
+                content.map(|bytes| Sha256::digest(bytes).to_vec())
+            ])
+        });
+        let patches = cluster.kubeadm.iter().chain(pool.and_then(|pool| pool.kubeadm.as_ref()));
+        let patches =
+            patches.flat_map(|kubeadm| &kubeadm.patches).filter(|patch| applies_to_role(patch.target, role));
+        let commands = |of_cluster: &[String], of_pool: Option<&Vec<String>>| {
+            of_cluster.iter().chain(of_pool.into_iter().flatten()).cloned().collect::<Value>()
+        };
+        // The other settings of a control plane cannot change once the cluster is initialized.
+        digest(&json!([
+            machine.disk.bytes(),
+            Vec::from_iter(disks),
+            cluster.cni.type_,
+            files.collect::<Value>(),
+            commands(&cluster.pre_kubeadm_commands, pool.map(|pool| &pool.pre_kubeadm_commands)),
+            commands(&cluster.post_kubeadm_commands, pool.map(|pool| &pool.post_kubeadm_commands)),
+            patches.map(|patch| json!([patch.target, patch.type_, patch.patch])).collect::<Value>(),
+            taints.map(|taints| taints
+                .iter()
+                .map(|taint| json!([taint.key, taint.value, taint.effect]))
+                .collect::<Value>()),
+        ]))
+    }
+}
+
+/// Returns the hash of the settings that running machines can get.
+pub fn settings_hash(cluster: &DevClusterSpec) -> String {
+    let Containerd { registry_mirrors, trusted_cas, proxy } = cluster.containerd.clone().unwrap_or_default();
+    digest(&json!([
+        cluster.ssh.clone().unwrap_or_default().authorized_keys,
+        registry_mirrors.iter().map(|mirror| json!([mirror.registry, mirror.endpoints])).collect::<Value>(),
+        trusted_cas.iter().map(|ca| json!([ca.name, ca.pem])).collect::<Value>(),
+        proxy.map(|proxy| json!([proxy.http, proxy.https, proxy.no_proxy])),
+    ]))
+}
+
+/// Returns true if the machine has the cluster's SSH keys and settings of containerd, as far as that is known.
+pub fn has_settings(machine: &DevMachine, cluster: &DevCluster) -> bool {
+    let desired = settings_hash(&cluster.spec);
+    match machine.status.as_ref().and_then(|status| status.settings.as_ref()) {
+        Some(update) => update.hash == desired && update.token.is_none(),
+        None => annotation(machine, SETTINGS_ANNOTATION).is_none_or(|initial| initial == desired),
+    }
+}
+
+/// Returns the value of a machine's annotation.
+pub fn annotation<'a>(machine: &'a DevMachine, name: &str) -> Option<&'a str> {
+    machine.metadata.annotations.as_ref()?.get(name).map(String::as_str)
+}
+
+/// Returns true if a patch of that document affects machines with that role.
+fn applies_to_role(target: KubeadmDocument, role: MachineRole) -> bool {
+    match target {
+        KubeadmDocument::JoinConfiguration => role == MachineRole::Worker,
+        KubeadmDocument::InitConfiguration
+        | KubeadmDocument::ClusterConfiguration
+        | KubeadmDocument::KubeProxyConfiguration => role == MachineRole::ControlPlane,
+        KubeadmDocument::KubeletConfiguration => true,
+    }
+}
+
+fn digest(values: &Value) -> String {
+    format!("v2-{}", &names::digest(&[&values.to_string()])[..16])
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    /// Returns the specs of a cluster and a pool with these fields added.
+    fn specs(of_cluster: &Value, of_pool: &Value) -> (DevClusterSpec, NodePoolSpec) {
+        let machine = json!({"cpus": 2, "memory": "2Gi", "disk": "20Gi"});
+        let mut cluster =
+            json!({"version": "v1.35.4", "hostRef": {"name": "a"}, "controlPlane": {"machine": machine}});
+        let mut pool = json!({"clusterRef": {"name": "a"}, "machine": machine});
+        for (spec, fields) in [(&mut cluster, of_cluster), (&mut pool, of_pool)] {
+            spec.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        }
+        (serde_json::from_value(cluster).unwrap(), serde_json::from_value(pool).unwrap())
+    }
+
+    #[rstest]
+    #[case::empty_fields(json!({"ssh": {}, "containerd": {}, "kubeadm": {}}), json!({}), true)]
+    #[case::key(json!({"ssh": {"authorizedKeys": ["ssh-rsa AAAA"]}}), json!({}), true)]
+    #[case::proxy(json!({"containerd": {"proxy": {"http": "http://a"}}}), json!({}), true)]
+    #[case::version(json!({"version": "v1.36.3"}), json!({}), true)]
+    #[case::size(json!({}), json!({"machine": {"cpus": 4, "memory": "3Gi", "disk": "20480Mi"}}), true)]
+    #[case::disk(json!({}), json!({"machine": {"cpus": 2, "memory": "2Gi", "disk": "21Gi"}}), false)]
+    #[case::file(json!({"files": [{"path": "/a", "content": ""}]}), json!({}), false)]
+    #[case::command(json!({}), json!({"postKubeadmCommands": ["true"]}), false)]
+    #[case::taint(json!({}), json!({"nodeTaints": [{"key": "a", "effect": "NoSchedule"}]}), false)]
+    #[case::patch(json!({}), json!({"kubeadm": {"patches": [{"target": "JoinConfiguration", "patch": "{}"}]}}), false)]
+    fn worker_survives_only_what_can_change_in_place(
+        #[case] cluster: Value,
+        #[case] pool: Value,
+        #[case] stays: bool,
+    ) {
+        let (contents, (old_cluster, old_pool)) = (&FileContents::new(), specs(&json!({}), &json!({})));
+        let spec = json!({
+            "role": "Worker", "clusterRef": {"name": "a"}, "hostRef": {"name": "a"}, "version": "v1.35.4", "machine": old_pool.machine,
+            "templateHash": worker_hash(&old_cluster, &old_pool, "v1.35.4", contents),
+        });
+        let mut machine = DevMachine::new("a-0", serde_json::from_value(spec).unwrap());
+        let (cluster, pool) = specs(&cluster, &pool);
+        let template = Template { cluster: &cluster, pool: Some(&pool), contents };
+        assert_eq!(template.matches(&machine), stays, "with a hash of version 1");
+        let initial = Template { cluster: &old_cluster, pool: Some(&old_pool), contents }.annotations();
+        assert_eq!(template.recognize(&machine.spec), stays.then(|| initial.clone()));
+        machine.metadata.annotations = Some(initial);
+        assert_eq!(template.matches(&machine), stays, "with one of version 2");
+    }
+}

@@ -1,0 +1,50 @@
+//! Observes how far a machine is on its way to the processors and the memory that its pool has given it.
+
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Node;
+use kube::ResourceExt;
+use seedbed_crds::MachineSize;
+use seedbed_hypervisor::{DomainInfo, PowerState};
+use seedbed_planner::Observed;
+use seedbed_planner::machine::Resize;
+
+use super::scope::MachineScope;
+use crate::child::CORDONED_BY_ANNOTATION;
+use crate::reconcile::ControllerContext;
+use crate::resources::machine;
+
+/// Says that the operator cordoned a node to resize its machine. No upgrade has such a name.
+pub const OPERATION: &str = "seedbed.dev/resize";
+
+/// Returns true if the node is cordoned for that reason.
+pub fn has_cordoned(node: &Node) -> bool {
+    node.annotations().get(CORDONED_BY_ANNOTATION).is_some_and(|by| by == OPERATION)
+}
+
+/// Returns the size of a domain.
+pub fn size_of(domain: &DomainInfo) -> MachineSize {
+    MachineSize::new(domain.cpus, domain.memory_bytes)
+}
+
+/// Returns the progress, or `None` if the domain keeps its size for now.
+pub async fn observe(
+    scope: &MachineScope,
+    domain: &DomainInfo,
+    now: Timestamp,
+    ctx: &ControllerContext,
+) -> Option<Resize> {
+    machine::resized_to(&scope.machine).filter(|size| *size != size_of(domain))?;
+    let Some((_, end)) = scope.drain_period().filter(|_| domain.power == PowerState::Running) else {
+        // An upgrade that started in the meantime drains nodes too.
+        let must_wait =
+            domain.power != PowerState::Off && ctx.caches.active_upgrade(&scope.cluster).is_some();
+        return (!must_wait).then_some(Resize::NotStarted);
+    };
+    Some(match &scope.child {
+        _ if now >= end => Resize::Overdue,
+        Some(child) => {
+            Resize::Draining(Observed::from(child.evictable_pods(&scope.name()).await).map(|pods| pods.len()))
+        }
+        None => Resize::Draining(Observed::Unknown(scope.no_child_because.clone())),
+    })
+}

@@ -1,0 +1,162 @@
+//! Gives a running machine the cluster's SSH keys and settings of containerd.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use jiff::SignedDuration;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt;
+use seedbed_crds::{DevMachineStatus, MachineRole, SettingsStatus};
+use seedbed_hypervisor::PowerState;
+use seedbed_kubeadm::node_settings;
+use seedbed_planner::decision::RequeueHint;
+use seedbed_planner::machine::settings::{Decision, Effect, Settings, decide};
+use seedbed_planner::machine_template::{Template, annotation, has_settings, settings_hash};
+use seedbed_planner::{Observed, names};
+use serde_json::json;
+
+use super::observe::StatusDetails;
+use super::scope::MachineScope;
+use crate::error::{ReconcileError, StepKind};
+use crate::hosts::guest_jobs::{self, job_progress};
+use crate::kube_ext::metadata;
+use crate::reconcile::decision::{execute_decision, requeue_after};
+use crate::reconcile::{ControllerContext, file_contents};
+use crate::resources::machine;
+
+/// The pause after a failed job.
+const RETRY_DELAY: SignedDuration = SignedDuration::from_mins(2);
+
+/// When to reconcile the machine again.
+pub enum Next {
+    /// After this time at the latest.
+    After(Duration),
+    /// At once, without writing the status: the machine's metadata has changed.
+    Reload,
+}
+
+/// What the effects need of the observation.
+#[derive(Default)]
+struct Details {
+    annotations: Option<BTreeMap<String, String>>,
+    job_log: Option<String>,
+}
+
+/// Observes the settings, decides, and executes at most one effect. `status` is the machine's next one, and gets the progress.
+pub async fn reconcile(
+    scope: &MachineScope,
+    machine_details: &StatusDetails,
+    status: &mut DevMachineStatus,
+    ctx: &ControllerContext,
+) -> Result<Next, ReconcileError> {
+    // Without its pool, a worker's own files are unknown.
+    if scope.cluster.spec.paused || scope.machine.spec.role == MachineRole::Worker && scope.pool.is_none() {
+        return Ok(Next::After(Duration::MAX));
+    }
+    let mut details = Details::default();
+    let decision = decide(&observe(scope, machine_details, &mut details, ctx).await?);
+    let execute = |effect| execute(effect, scope, details, &mut status.settings, ctx);
+    match execute_decision(decision, &scope.machine, ctx, execute).await {
+        (_, (), Some(error)) => Err(error),
+        (Decision::Run(Effect::RecordTemplate), (), None) => Ok(Next::Reload),
+        (Decision::Done, (), None) => Ok(Next::After(Duration::MAX)),
+        (decision, (), None) => Ok(Next::After(requeue_after(&decision, |_| false, &*ctx.random))),
+    }
+}
+
+async fn observe(
+    scope: &MachineScope,
+    machine_details: &StatusDetails,
+    details: &mut Details,
+    ctx: &ControllerContext,
+) -> Result<Settings, ReconcileError> {
+    let (machine, cluster) = (&scope.machine, &scope.cluster);
+    if annotation(machine, names::TEMPLATE_ANNOTATION).is_none() {
+        let files: Vec<_> = scope.files().collect();
+        let contents = file_contents::read(&ctx.client, &scope.owner.namespace, &files).await?;
+        let pool = scope.pool.as_ref().map(|pool| &pool.spec);
+        details.annotations = contents.ok().and_then(|contents| {
+            Template { cluster: &cluster.spec, pool, contents: &contents }.recognize(&machine.spec)
+        });
+        if details.annotations.is_some() {
+            return Ok(Settings::Unrecorded);
+        }
+    }
+    let update = machine.status.as_ref().and_then(|status| status.settings.as_ref());
+    let Some((update, token)) = update.and_then(|update| Some((update, update.token.as_ref()?))) else {
+        return Ok(if has_settings(machine, cluster) { Settings::Current } else { Settings::Changed });
+    };
+    let domain = machine_details.domain.as_ref();
+    if !machine::is_node(machine) || domain.is_none_or(|domain| domain.power != PowerState::Running) {
+        // The machine's own steps trigger the next reconcile.
+        return Ok(Settings::Postponed(RequeueHint::Resync));
+    }
+    if ctx.caches.active_upgrade(cluster).is_some() {
+        return Ok(Settings::Postponed(RequeueHint::Later));
+    }
+    let job = Observed::from(job_progress(&scope.guest, token).await).map(|progress| {
+        let (job, log) = progress.into_parts();
+        details.job_log = log;
+        job
+    });
+    Ok(Settings::Updating {
+        job,
+        superseded: update.hash != settings_hash(&cluster.spec),
+        retry_due: update
+            .failed_at
+            .as_ref()
+            .map(|at| ctx.clock.now().duration_since(at.0).abs() >= RETRY_DELAY),
+    })
+}
+
+async fn execute(
+    effect: Effect,
+    scope: &MachineScope,
+    details: Details,
+    update: &mut Option<SettingsStatus>,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
+    match (effect, update.as_mut()) {
+        (Effect::RecordTemplate, _) => {
+            ctx.writes.annotate(&ctx.client, &scope.machine, json!(details.annotations)).await?
+        }
+        (Effect::PersistSettings, before) => {
+            // A guest runs each token once, and the same settings can come back. No version of the machine does.
+            let step = format!("settings-{}", scope.machine.resource_version().unwrap_or_default());
+            *update = Some(SettingsStatus {
+                hash: settings_hash(&scope.cluster.spec),
+                token: Some(names::job_token(
+                    &scope.owner.cluster_uid,
+                    &metadata::uid(&scope.machine),
+                    &step,
+                    1,
+                )),
+                failed_at: None,
+                message: before.and_then(|before| before.message.take()),
+            });
+        }
+        (Effect::StartSettingsJob, Some(SettingsStatus { token: Some(token), .. })) => {
+            start_job(scope, token).await?
+        }
+        (Effect::RecordSettingsSuccess, Some(update)) => (update.token, update.message) = (None, None),
+        (Effect::RecordSettingsFailure, Some(update)) => {
+            (update.failed_at, update.message) = (Some(Time(ctx.clock.now())), details.job_log);
+        }
+        (Effect::StartSettingsJob | Effect::RecordSettingsSuccess | Effect::RecordSettingsFailure, _) => {}
+    }
+    Ok(())
+}
+
+async fn start_job(scope: &MachineScope, token: &str) -> Result<(), ReconcileError> {
+    let spec = &scope.cluster.spec;
+    let Some(allocations) = scope.allocations() else {
+        return Err(ReconcileError::step(StepKind::Allocations, scope.no_child_because.clone()));
+    };
+    let containerd = scope.plan.containerd(spec.containerd.as_ref(), allocations.node_cidr);
+    let keys = spec.ssh.clone().unwrap_or_default().authorized_keys;
+    let paths: Vec<_> = scope.files().map(|file| file.path.as_str()).collect();
+    let files = node_settings::render(token, &keys, &containerd, &paths)
+        .map_err(|error| ReconcileError::step(StepKind::Render, error))?;
+    scope.guest.start(&guest_jobs::job(token.to_owned(), files)).await?;
+    Ok(())
+}
