@@ -11,6 +11,11 @@ INSTANCE ?= $(or $(SEEDBED_INSTANCE),default)
 SEEDBED := $(or $(CARGO_TARGET_DIR),target)/debug/kubectl-seedbed
 UP_FLAGS = $(if $(MACHINES),--machines $(MACHINES)) $(if $(LIBVIRT),--libvirt $(LIBVIRT)) $(foreach release,$(RELEASES),--release $(release)) $(foreach release,$(PRELOAD),--preload-images $(release))
 
+# $(call enabled,NAME) is empty unless the variable says yes. To make itself, every text is true, also "0".
+YES := 1 y yes true on Y YES Yes TRUE True ON
+NO := 0 n no false off N NO No FALSE False OFF
+enabled = $(if $(filter-out $(YES) $(NO),$($1))$(word 2,$($1)),$(error $1: found "$($1)", expected 1 or 0),$(filter $(YES),$($1)))
+
 ON_INTERRUPT := trap 'echo "interrupted: run the same command again, it continues with the missing steps" >&2' INT
 
 .PHONY: help
@@ -34,7 +39,7 @@ up: cli ## Start a seed cluster and create the sample cluster (MACHINES=kvm|cont
 
 .PHONY: down
 down: cli ## Delete all clusters and everything that `make up` started (FORCE=1: without the operator)
-	@$(SEEDBED) --instance $(INSTANCE) down $(if $(FORCE),--force)
+	@$(SEEDBED) --instance $(INSTANCE) down $(if $(call enabled,FORCE),--force)
 
 .PHONY: stop
 stop: cli ## Stop the seed cluster and all machines, and keep their data
@@ -65,12 +70,12 @@ clean-cache: ## Delete the cache of built binaries and images
 ##@ Test changes
 
 .PHONY: test
-test: ## Run all checks and tests of CI (about 40 minutes)
+test: ## Run all checks and tests of CI (about 25 minutes)
 	@hack/test
 
 .PHONY: e2e
-e2e: ## Test a cluster of emulated virtual machines (an hour or more)
-	@hack/e2e
+e2e: ## Run the slow tests, for hours (SUITES='simulation containers takeover emulated')
+	@hack/e2e $(SUITES)
 
 .PHONY: e2e-upgrade
 e2e-upgrade: ## Test all outcomes of an upgrade on container machines (NEXT=v1.36.3)
@@ -88,7 +93,7 @@ SIMULATE := $(or $(CARGO_TARGET_DIR),target)/sim/seedbed-sim
 .PHONY: simulate
 simulate: ## Run the operator in a simulation with injected faults (SEEDS=1000 FROM=0, or FROM=7 VERBOSE=1 for one run)
 	@cargo build $(IN_SIM) --bin seedbed-sim
-	@$(SIMULATE) $(if $(VERBOSE),one $(FROM) --script --log --operator-log,run --seeds $(SEEDS) --from $(FROM))
+	@$(SIMULATE) $(if $(call enabled,VERBOSE),one $(FROM) --script --log --operator-log,run --seeds $(SEEDS) --from $(FROM))
 
 # Builds the programs that simulate, simulation-test and mutation-test run.
 .PHONY: simulator

@@ -19,7 +19,7 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Start a seed and create the sample cluster. Skips steps that are already done.
+    /// Start a seed and create the sample cluster once. Skips steps that are already done.
     Up(UpArgs),
     /// Stop the instance and cut the power of its machines. All data is kept.
     Stop,
@@ -109,8 +109,8 @@ pub(crate) struct UpArgs {
     /// `container`.
     #[arg(long, env = "SEEDBED_MACHINES", value_name = "TYPE")]
     pub(crate) machines: Option<MachineType>,
-    /// A Kubernetes version that clusters can use (may be repeated). Default: the version in
-    /// images/versions.env.
+    /// A Kubernetes version that clusters can use (may be repeated). The sample cluster gets the first. Default: the
+    /// version in images/versions.env.
     #[arg(long = "release", value_name = "VERSION", env = "SEEDBED_RELEASES", value_delimiter = ' ')]
     pub(crate) releases: Vec<String>,
     /// A Kubernetes version whose container images are added to the guest images of the other releases, so
@@ -123,7 +123,7 @@ pub(crate) struct UpArgs {
     /// Do not create the sample cluster.
     #[arg(long)]
     pub(crate) no_sample: bool,
-    /// Do not build add-ons. The sample cluster then has neither load balancers nor volumes.
+    /// Do not build and load the images of add-ons. Clusters then have neither load balancers nor volumes.
     #[arg(long)]
     pub(crate) no_addons: bool,
     /// Do not start the operator.

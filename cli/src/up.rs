@@ -17,7 +17,7 @@ use crate::{
     prepare::ProgramBuild,
     privileges::user_path,
     progress::{self, Key},
-    sample,
+    sample::{self, Sample},
 };
 
 pub(crate) fn up(instance: &Instance, options: &UpArgs, console: &mut Console) -> Result<(), Error> {
@@ -73,29 +73,33 @@ pub(crate) fn up(instance: &Instance, options: &UpArgs, console: &mut Console) -
         start_at_boot: true,
     };
     let seed = instance.up(&up_options, console)?;
-    let mut changed = seed.changed;
-    if !options.no_sample {
+    let mut sample = Sample::default();
+    if let Some(version) = versions.first().filter(|_| !options.no_sample) {
         // Wait until the images are on the host, which the sample's machines need.
-        if let Some(version) = versions.first().filter(|_| !options.no_release) {
-            progress::until_ready(&seed, &[Key::release(version)], options.timeout, console)?;
-        }
+        progress::until_ready(&seed, &[Key::release(version)], options.timeout, console)?;
         let file = checkout.path("config/samples/devcluster.yaml");
-        changed |= sample::ensure_ready(&seed, &file, options.timeout, console)?;
+        sample = sample::ensure_ready(&seed, &file, version, options.timeout, console)?;
     }
-    if !changed {
+    if !(seed.changed || sample.changed) {
         console.print_step("unchanged", "everything is up to date");
     }
-    print_next_steps(
-        &seed,
-        if options.no_sample { "kubectl --context seed get devclusters" } else { "kubectl get nodes" },
-        console,
-    );
-    if !(options.no_sample || options.no_addons) {
+    let (command, what) = match sample.cluster {
+        Some(_) => ("kubectl get nodes", "You can use the cluster now. Its add-ons follow"),
+        None => (
+            "kubectl --context seed get devclusters",
+            "You can create clusters now. The images of add-ons follow",
+        ),
+    };
+    print_next_steps(&seed, command, console);
+    // Without a release there are no clusters, and simulated ones pull no images.
+    if !(options.no_addons || options.no_release || seed.settings.mode == LibvirtMode::None) {
         console.print("");
-        console.print(
-            "You can use the cluster now. Its add-ons follow: addresses for LoadBalancers, volumes, metrics, and Ingresses by name.",
-        );
-        addons::ensure_installed(&seed, &checkout, options.timeout, console)?;
+        console
+            .print(&format!("{what}: addresses for LoadBalancers, volumes, metrics, and Ingresses by name."));
+        addons::load_images(&seed, &checkout, console)?;
+        if let Some(cluster) = &sample.cluster {
+            addons::wait_until_installed(&seed, cluster, options.timeout, console)?;
+        }
     }
     Ok(())
 }

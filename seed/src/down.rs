@@ -14,8 +14,8 @@ use crate::{
     control_plane::READY_TIMEOUT,
     error::{Error, Result},
     instance::{Instance, LibvirtMode, Settings},
-    kubectl::{CLUSTERS, Kubectl},
-    libvirt, libvirt_cleanup,
+    kubectl::{CLUSTERS, Kubectl, qualified_name},
+    libvirt_cleanup,
     namespace::Namespaces,
     progress::{Outcome, ProgressReporter},
     registry,
@@ -47,6 +47,7 @@ impl Instance {
             self.report_missing(progress);
             return Ok(());
         }
+        self.check_dir_is_ours()?;
         let lock = self.lock_and_report(progress)?;
         let existed = self.dir().exists();
         // Without settings there is nothing to stop: `up` was interrupted before it started anything.
@@ -80,7 +81,7 @@ impl Instance {
         if !options.force && self.ensure_seed_runs(settings, progress)? {
             delete_clusters(self, settings, options.timeout, progress)?;
         }
-        self.check_retained_machines(settings, options.force, progress)?;
+        self.check_no_machine_is_left(settings, options.force, progress)?;
         boot::disable(self)?;
         let stopped = SupervisorHandle::new(self).stop()?;
         let outcome = match stopped {
@@ -134,41 +135,6 @@ impl Instance {
         Ok(true)
     }
 
-    /// Fails if machines without a cluster exist: they were retained on purpose, and their disks are in the
-    /// instance's directory. With `force`, only reports the machines that the instance's own libvirt loses.
-    fn check_retained_machines(
-        &self,
-        settings: &Settings,
-        force: bool,
-        progress: &mut dyn ProgressReporter,
-    ) -> Result<()> {
-        let (machines, remedy) = match settings.mode {
-            LibvirtMode::Namespace => (
-                libvirt::defined_machines(self)?,
-                "`make run CMD='virsh undefine …'`, or run `make down FORCE=1`",
-            ),
-            LibvirtMode::System => {
-                (libvirt_cleanup::domains_in_pool(self, settings)?.retained, "`virsh undefine …`")
-            }
-            LibvirtMode::None => return Ok(()),
-        };
-        if machines.is_empty() {
-            return Ok(());
-        }
-        let machines = machines.join(", ");
-        if force && settings.mode == LibvirtMode::Namespace {
-            progress.update("machines", &format!("destroying {machines}, with all disks"));
-            return Ok(());
-        }
-        Err(Error::unexpected(
-            format!("libvirt of the instance {self}"),
-            format!("machines without a cluster: {machines}"),
-            format!(
-                "none, because `make down` would delete their disks. Clusters with `deletionPolicy: Retain` leave such machines. Remove them with {remedy}"
-            ),
-        ))
-    }
-
     /// Removes the instance's directory. Renames it first, so that a partly removed directory is not mistaken
     /// for an instance.
     fn remove_dir(&self) -> Result<()> {
@@ -199,6 +165,7 @@ fn delete_clusters(
 ) -> Result<()> {
     let kubectl = Kubectl::new(instance, settings);
     let found = list_clusters(instance, &kubectl)?;
+    instance.check_nothing_is_retained(settings, &found)?;
     if found.is_empty() {
         progress.finish("clusters", &Outcome::Unchanged("none".to_owned()));
         return Ok(());
@@ -258,13 +225,7 @@ fn list_clusters(instance: &Instance, kubectl: &Kubectl) -> Result<Vec<Value>> {
 }
 
 fn cluster_names(clusters: &[Value]) -> Vec<String> {
-    clusters.iter().map(cluster_name).collect()
-}
-
-fn cluster_name(cluster: &Value) -> String {
-    let metadata = &cluster["metadata"];
-    let part = |key: &str| metadata[key].as_str().unwrap_or_default();
-    format!("{}/{}", part("namespace"), part("name"))
+    clusters.iter().map(qualified_name).collect()
 }
 
 /// Returns the reason and message of a cluster that is being deleted.
@@ -273,8 +234,8 @@ fn deletion_status(cluster: &Value) -> String {
     let ready = conditions.into_iter().find(|condition| condition["type"] == "Ready");
     let text = |key: &str| ready.and_then(|ready| ready[key].as_str()).unwrap_or_default().to_owned();
     match (text("reason"), text("message")) {
-        (reason, _) if reason.is_empty() => format!("{} has no status yet", cluster_name(cluster)),
-        (reason, message) => format!("{} {reason}: {message}", cluster_name(cluster)),
+        (reason, _) if reason.is_empty() => format!("{} has no status yet", qualified_name(cluster)),
+        (reason, message) => format!("{} {reason}: {message}", qualified_name(cluster)),
     }
 }
 
@@ -324,6 +285,33 @@ mod tests {
         fs::create_dir_all(state.join(".removing-t/etcd")).unwrap();
         fs::create_dir_all(instance.dir()).unwrap();
         instance.down(DownOptions::default(), &mut NoProgress).unwrap();
-        assert!(!state.exists());
+        assert_eq!(fs::read_dir(&state).unwrap().count(), 0);
+    }
+
+    #[test]
+    fn down_leaves_a_directory_of_the_user_with_the_same_name() {
+        let home = temp_dir("down-foreign");
+        fs::create_dir(home.join("work")).unwrap();
+        fs::write(home.join("work/thesis.txt"), "kept").unwrap();
+        for force in [false, true] {
+            let options = DownOptions { force, ..DownOptions::default() };
+            let error =
+                Instance::with_root(&home, "work").unwrap().down(options, &mut NoProgress).unwrap_err();
+            assert!(error.to_string().contains("did not create"), "{error}");
+        }
+        assert_eq!(fs::read_to_string(home.join("work/thesis.txt")).unwrap(), "kept");
+        assert_eq!(fs::read_dir(&*home).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn down_leaves_an_instance_of_a_newer_release() {
+        let root = temp_dir("down-newer");
+        let instance = Instance::with_root(&root, "t").unwrap();
+        fs::create_dir(instance.dir()).unwrap();
+        fs::write(instance.path("instance.json"), r#"{"formatVersion": 2, "mode": {"kind": "new"}}"#)
+            .unwrap();
+        let error = instance.down(DownOptions::default(), &mut NoProgress).unwrap_err().to_string();
+        assert!(error.contains("format version 2") && error.contains("newer release"), "{error}");
+        assert!(instance.path("instance.json").exists());
     }
 }

@@ -3,7 +3,7 @@
 use std::{
     env, fmt,
     fs::File,
-    io,
+    io::ErrorKind::{DirectoryNotEmpty, NotFound, ResourceBusy},
     path::{Path, PathBuf},
     str::FromStr,
 };
@@ -22,6 +22,12 @@ use crate::{
 pub const DEFAULT_NAME: &str = "default";
 /// The default directory of instances; `SEEDBED_STATE` overrides it.
 pub const DEFAULT_ROOT: &str = "/var/lib/seedbed";
+/// The version of the layout and the files of an instance's directory. Settings without one have version 1.
+const FORMAT_VERSION: u64 = 1;
+/// The file with the settings.
+const SETTINGS_FILE: &str = "instance.json";
+/// A file that exists from the creation of an instance until that of its sample cluster.
+const SAMPLE_PENDING_FILE: &str = "sample-pending";
 
 /// The libvirt that an instance uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +76,22 @@ pub struct Settings {
     /// The machine type of the instance's clusters; `None` until the instance has a release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machines: Option<MachineChoice>,
+}
+
+/// The settings in their file.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredSettings<'a> {
+    format_version: u64,
+    #[serde(flatten)]
+    settings: &'a Settings,
+}
+
+/// What the file of the settings has in all versions.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredVersion {
+    format_version: Option<u64>,
 }
 
 impl Settings {
@@ -249,9 +271,32 @@ impl Instance {
         self.path("bin")
     }
 
-    /// Reads the instance's settings. Returns `None` if the instance does not exist.
+    /// Reads the instance's settings. Returns `None` if the instance does not exist. Fails if a newer release has written them.
     pub fn settings(&self) -> Result<Option<Settings>> {
-        files::read_json(&self.path("instance.json"))
+        let path = self.path(SETTINGS_FILE);
+        match files::read_json::<StoredVersion>(&path)?.and_then(|stored| stored.format_version) {
+            Some(found) if found > FORMAT_VERSION => Err(Error::unexpected(
+                path.display().to_string(),
+                format!("format version {found}, and changed nothing"),
+                format!("at most {FORMAT_VERSION}: use the newer release of Seedbed that wrote it"),
+            )),
+            _ => files::read_json(&path),
+        }
+    }
+
+    fn write_settings(&self, settings: &Settings) -> Result<()> {
+        let stored = StoredSettings { format_version: FORMAT_VERSION, settings };
+        files::write_json(&self.path(SETTINGS_FILE), &stored).map(drop)
+    }
+
+    /// Returns true if the instance has never had its sample cluster.
+    pub fn is_sample_pending(&self) -> bool {
+        self.path(SAMPLE_PENDING_FILE).exists()
+    }
+
+    /// Records that the sample cluster was created. From now on, it is the user's.
+    pub fn record_sample(&self) -> Result<()> {
+        files::remove(&self.path(SAMPLE_PENDING_FILE))
     }
 
     /// Reads the instance's settings. Fails if the instance does not exist.
@@ -289,7 +334,8 @@ impl Instance {
             slot: SlotRegistry::open(&self.root)?.allocate(&self.name)?,
             machines: None,
         };
-        files::write_json(&self.path("instance.json"), &settings)?;
+        files::write(&self.path(SAMPLE_PENDING_FILE), b"", files::PUBLIC)?;
+        self.write_settings(&settings)?;
         Ok(settings)
     }
 
@@ -311,7 +357,7 @@ impl Instance {
             (Some(_), _) => Ok(settings),
             (None, _) => {
                 let settings = Settings { machines: Some(choose()?), ..settings };
-                files::write_json(&self.path("instance.json"), &settings)?;
+                self.write_settings(&settings)?;
                 Ok(settings)
             }
         }
@@ -345,15 +391,14 @@ impl Instance {
         }
     }
 
-    /// Removes the instance's lock file, and the directory of instances if it is empty.
+    /// Removes the instance's lock file, and the default directory of instances if it is empty.
     pub(crate) fn remove_lock_file(&self) -> Result<()> {
         files::remove(&self.root.join(".locks").join(&self.name))?;
-        for dir in [self.root.join(".locks"), self.root.clone()] {
+        let root = self.root_is_ours().then(|| self.root.clone());
+        for dir in [self.root.join(".locks")].into_iter().chain(root) {
             match std::fs::remove_dir(&dir) {
                 Ok(()) => {}
-                Err(error)
-                    if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty) => {
-                }
+                Err(error) if matches!(error.kind(), NotFound | DirectoryNotEmpty | ResourceBusy) => {}
                 Err(error) => return Err(Error::file("remove", dir)(error)),
             }
         }

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The field manager of objects that `up` applies.
-const FIELD_MANAGER: &str = "seedbed-up";
+pub(crate) const FIELD_MANAGER: &str = "seedbed-up";
 
 /// The resource of clusters, which is also the name of its definition.
 pub(crate) const CLUSTERS: &str = "devclusters.seedbed.dev";
@@ -79,12 +79,18 @@ impl Kubectl {
         Ok(list?["items"].as_array().cloned().unwrap_or_default())
     }
 
-    /// Returns the object that the file describes as it is in the seed cluster, or `None` if it does not exist.
-    pub fn find(&self, purpose: &str, file: &Path) -> Result<Option<Value>> {
+    /// Returns those objects of a file that exist, as they are in the seed cluster.
+    pub fn find(&self, purpose: &str, file: &Path) -> Result<Vec<Value>> {
         let mut command = self.command();
         command.args(["get", "--ignore-not-found", "-o", "json", "-f"]).arg(file);
-        let text = command::run(purpose, &mut command)?;
-        if text.trim().is_empty() { Ok(None) } else { parse(purpose, &text).map(Some) }
+        parse_objects(purpose, &command::run(purpose, &mut command)?)
+    }
+
+    /// Returns an object with the managers of its fields, or `None` if it does not exist.
+    pub(crate) fn find_with_managers(&self, kind: &str, name: &str) -> Result<Option<Value>> {
+        let purpose = format!("read the {kind} {name}");
+        let get = ["get", kind, name, "--ignore-not-found", "--show-managed-fields", "-o", "json"];
+        Ok(parse_objects(&purpose, &self.run(&purpose, &get)?)?.pop())
     }
 
     /// Applies a manifest with server-side apply. Returns the changed objects as `Kind/name`.
@@ -103,15 +109,9 @@ impl Kubectl {
             .collect())
     }
 
-    /// Applies a file with client-side apply, unless all of its objects exist: then the user may have changed
-    /// them. Returns true if an object was missing.
-    pub fn create_missing(&self, purpose: &str, file: &Path, objects: usize) -> Result<bool> {
-        let manifest = Manifest::Path(file.to_owned());
-        if self.object_versions(purpose, &["get", "--ignore-not-found"], &manifest)?.len() >= objects {
-            return Ok(false);
-        }
-        command::run(purpose, self.command().args(["apply", "-f"]).arg(file))?;
-        Ok(true)
+    /// Applies objects as a user's `kubectl apply` does, so that the user's next one can remove fields.
+    pub fn apply_as_user(&self, purpose: &str, manifest: &str) -> Result<()> {
+        command::run_with_input(purpose, self.command().args(["apply", "-f", "-"]), manifest).map(drop)
     }
 
     /// Runs a command on a manifest. Returns the names of the objects in its output, with a version that
@@ -129,12 +129,7 @@ impl Kubectl {
             Manifest::Kustomization(path) => command::run(purpose, command.arg("-k").arg(path))?,
             Manifest::Text(text) => command::run_with_input(purpose, command.args(["-f", "-"]), text)?,
         };
-        if text.trim().is_empty() {
-            return Ok(BTreeMap::new());
-        }
-        let found = parse(purpose, &text)?;
-        let objects = found["items"].as_array().cloned().unwrap_or_else(|| vec![found]);
-        Ok(objects.iter().map(object_version).collect())
+        Ok(parse_objects(purpose, &text)?.iter().map(object_version).collect())
     }
 }
 
@@ -149,6 +144,12 @@ pub enum Manifest {
     Text(String),
 }
 
+/// Returns `NAMESPACE/NAME` of an object.
+pub(crate) fn qualified_name(object: &Value) -> String {
+    let part = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
+    format!("{}/{}", part("namespace"), part("name"))
+}
+
 /// Returns an object's name, and a version that changes with the object's desired state. That is the
 /// generation, which status updates do not change, or the resource version for kinds without a generation.
 fn object_version(object: &Value) -> (String, String) {
@@ -158,6 +159,15 @@ fn object_version(object: &Value) -> (String, String) {
     let version = metadata["generation"].as_i64().map(|generation| format!("generation {generation}"));
     let uid = text(&metadata["uid"]);
     (name, format!("{uid} {}", version.unwrap_or_else(|| text(&metadata["resourceVersion"]))))
+}
+
+/// Parses kubectl's output, which is empty, one object, or a list of objects.
+fn parse_objects(purpose: &str, text: &str) -> Result<Vec<Value>> {
+    if text.trim().is_empty() {
+        return Ok(Vec::new());
+    }
+    let found = parse(purpose, text)?;
+    Ok(found["items"].as_array().cloned().unwrap_or_else(|| vec![found]))
 }
 
 fn parse(purpose: &str, text: &str) -> Result<Value> {

@@ -136,10 +136,10 @@ pub(crate) fn virsh_list(
     Ok(text.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect())
 }
 
-/// Returns the machines that the instance's own libvirt has. Reads its configuration files, because its
+/// Returns the names and the XML of the machines in the instance's own libvirt. Reads its configuration files, because its
 /// libvirtd does not run after a reboot.
-pub(crate) fn defined_machines(instance: &Instance) -> Result<Vec<String>> {
-    let mut machines = Vec::new();
+pub(crate) fn defined_machines(instance: &Instance) -> Result<BTreeMap<String, String>> {
+    let mut machines = BTreeMap::new();
     for driver in ["qemu", "lxc"] {
         let dir = instance.path("libvirt/etc").join(driver);
         let entries = match fs::read_dir(&dir) {
@@ -149,11 +149,15 @@ pub(crate) fn defined_machines(instance: &Instance) -> Result<Vec<String>> {
         for entry in entries {
             let path = entry.map_err(Error::file("read", &dir))?.path();
             if path.extension().is_some_and(|extension| extension == "xml") {
-                machines.extend(path.file_stem().map(|name| name.to_string_lossy().into_owned()));
+                let xml = match fs::read_to_string(&path) {
+                    // The operator has just removed the machine.
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                    xml => xml.map_err(Error::file("read", &path))?,
+                };
+                machines.extend(path.file_stem().map(|name| (name.to_string_lossy().into_owned(), xml)));
             }
         }
     }
-    machines.sort();
     Ok(machines)
 }
 

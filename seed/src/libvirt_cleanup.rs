@@ -136,7 +136,7 @@ fn remove_pool(instance: &Instance, settings: &Settings, pool: &str) -> Result<V
     Ok(removed)
 }
 
-fn has_owner(xml: &str) -> bool {
+pub(crate) fn has_owner(xml: &str) -> bool {
     xml.contains(OWNER)
 }
 

@@ -4,7 +4,6 @@ use serde_json::{Value, json};
 
 use crate::{
     instance::{Instance, Settings},
-    kubectl::Manifest,
     machine_network,
     machines::MachineType,
     registry_cache,
@@ -16,7 +15,7 @@ pub const SYSTEM_NAMESPACE: &str = "seedbed-system";
 pub const LOCAL_HOST: &str = "local";
 
 /// Returns the `HypervisorHost` for this machine.
-pub(crate) fn local_host(instance: &Instance, settings: &Settings, machines: MachineType) -> Manifest {
+pub(crate) fn local_host(instance: &Instance, settings: &Settings, machines: MachineType) -> Value {
     let mut host = json!({
         "apiVersion": "seedbed.dev/v1alpha1",
         "kind": "HypervisorHost",
@@ -38,12 +37,12 @@ pub(crate) fn local_host(instance: &Instance, settings: &Settings, machines: Mac
     if let Some(proxy) = machine_network::proxy() {
         host["spec"]["containerd"]["proxy"] = proxy;
     }
-    Manifest::Text(host.to_string())
+    host
 }
 
 /// Returns a simulated `HypervisorHost`.
-pub(crate) fn simulated_host(instance: &Instance, settings: &Settings) -> Manifest {
-    let host = json!({
+pub(crate) fn simulated_host(instance: &Instance, settings: &Settings) -> Value {
+    json!({
         "apiVersion": "seedbed.dev/v1alpha1",
         "kind": "HypervisorHost",
         "metadata": {"name": LOCAL_HOST},
@@ -51,8 +50,7 @@ pub(crate) fn simulated_host(instance: &Instance, settings: &Settings) -> Manife
             "simulated": {"socket": instance.simulator_socket()},
             "nodeAddressRange": settings.node_address_range(),
         },
-    });
-    Manifest::Text(host.to_string())
+    })
 }
 
 /// Returns true if a release was built again, so that the specs differ in more than the URLs of the files. The

@@ -17,6 +17,8 @@ use crate::{
     files,
 };
 
+/// The file with the slots, in the directory of instances.
+const FILE: &str = ".slots.json";
 /// Maximum number of instances on a machine. Their address ranges are 10.64.0.0/16 to 10.127.0.0/16.
 const MAX_SLOTS: u8 = 64;
 /// The first port of the first slot. The ports are below the range that Linux uses for outgoing connections.
@@ -35,6 +37,12 @@ pub(crate) fn second_octet(slot: u8) -> u8 {
     FIRST_OCTET + slot
 }
 
+/// Returns true if the instance has a slot. Creates and locks nothing.
+pub(crate) fn is_allocated(root: &Path, instance: &str) -> Result<bool> {
+    let allocated: Option<BTreeMap<String, u8>> = files::read_json(&root.join(FILE))?;
+    Ok(allocated.is_some_and(|allocated| allocated.contains_key(instance)))
+}
+
 /// The slots of all instances. A value holds the lock on them.
 pub(crate) struct SlotRegistry {
     path: PathBuf,
@@ -45,7 +53,7 @@ pub(crate) struct SlotRegistry {
 impl SlotRegistry {
     /// Reads all slots, and locks them until the result is dropped.
     pub(crate) fn open(root: &Path) -> Result<Self> {
-        // Lock the directory itself, so that no lock file remains. `down` of the last instance removes the
+        // Lock the directory itself, so that no lock file remains. `down` of the last instance may remove the
         // directory.
         let lock = loop {
             files::create_dir(root)?;
@@ -55,7 +63,7 @@ impl SlotRegistry {
                 break dir;
             }
         };
-        let path = root.join(".slots.json");
+        let path = root.join(FILE);
         let allocated = files::read_json(&path)?.unwrap_or_default();
         Ok(Self { path, allocated, _lock: lock })
     }

@@ -2,19 +2,18 @@
 
 use std::{
     fs,
-    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
 
 use serde_json::Value;
 
 use crate::{
-    boot, control_plane, credentials, dns,
+    boot, control_plane, credentials, directory, dns,
     error::{Error, Result},
-    files, inbound,
+    field_owners, files, inbound,
     instance::{Instance, LibvirtMode, Settings},
     kubeconfig::{self, ContextSelection},
-    kubectl::{Kubectl, Manifest},
+    kubectl::{FIELD_MANAGER, Kubectl, Manifest},
     libvirt, libvirt_cleanup,
     machines::{self, MachineType},
     manifests,
@@ -88,6 +87,11 @@ impl LocalCluster {
 impl Instance {
     /// Starts the instance. If it exists, creates what is missing and updates what is outdated.
     pub fn up(&self, options: &UpOptions, progress: &mut dyn ProgressReporter) -> Result<LocalCluster> {
+        self.check_dir_is_ours()?;
+        if let Some(root) = self.prepare_root()? {
+            let root = root.display();
+            progress.update("instance", &format!("only its owner may enter {root}; if the machine's libvirt cannot read disks there, run `chmod o+x {root}`"));
+        }
         let _lock = self.lock_and_report(progress)?;
         let mut settings = self.load_or_create_settings(options.mode, libvirt::detect)?;
         if let (LibvirtMode::System | LibvirtMode::Namespace, Some(release)) =
@@ -176,12 +180,7 @@ impl UpRun<'_> {
         for dir in ["bin", "logs", "pids", "units"] {
             files::create_dir(&self.instance.path(dir))?;
         }
-        // Machines and the user need access to files in these directories. Secret files have their own
-        // permissions.
-        for dir in [self.instance.root(), &self.instance.dir()] {
-            let traversable = fs::Permissions::from_mode(0o755);
-            fs::set_permissions(dir, traversable).map_err(Error::file("set the mode of", dir))?;
-        }
+        directory::create_traversable(&self.instance.dir())?;
         let mut changed = link_programs(&self.bin_dir, &self.options.supervisor, &self.instance.bin_dir())?;
         changed |= credentials::ensure(self.instance)?;
         credentials::write_kubeconfigs(self.instance, self.settings)?;
@@ -281,13 +280,22 @@ impl UpRun<'_> {
     fn host(&mut self) -> Result<Outcome> {
         let Some(machines) = &self.settings.machines else {
             let host = manifests::simulated_host(self.instance, self.settings);
-            let changed = self.apply("create the HypervisorHost", &host)?;
+            let changed = self.apply_host(host)?;
             return Ok(Outcome::new(!changed.is_empty(), "HypervisorHost local, simulated".to_owned()));
         };
         let host = manifests::local_host(self.instance, self.settings, machines.type_);
-        let changed = self.apply("create the HypervisorHost", &host)?;
+        let changed = self.apply_host(host)?;
         let what = format!("HypervisorHost local with {} ({})", machines.type_, machines.reason);
         Ok(Outcome::new(!changed.is_empty(), what))
+    }
+
+    /// Applies the fields of the host that nobody else has set.
+    fn apply_host(&mut self, mut host: Value) -> Result<Vec<String>> {
+        let existing = self.kubectl.find_with_managers("hypervisorhost", manifests::LOCAL_HOST)?;
+        if let Some(existing) = existing {
+            field_owners::leave_to_others(&mut host, &existing, FIELD_MANAGER);
+        }
+        self.apply("create the HypervisorHost", &Manifest::Text(host.to_string()))
     }
 
     fn release(&mut self, release: &Path) -> Result<Outcome> {
@@ -299,7 +307,7 @@ impl UpRun<'_> {
 
     /// Deletes the `KubernetesRelease` if its files were built again, because their digests cannot be changed.
     fn delete_outdated_release(&self, file: &Path) -> Result<()> {
-        let existing = self.kubectl.find("read the KubernetesRelease", file)?;
+        let existing = self.kubectl.find("read the KubernetesRelease", file)?.pop();
         let (Some(existing), Some(new)) = (existing, files::read_json::<Value>(file)?) else {
             return Ok(());
         };

@@ -45,11 +45,11 @@ pub(crate) fn key_of(object: &Value) -> Key {
 
 /// A condition of an object's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Condition<'a> {
-    pub(super) type_: &'a str,
-    pub(super) status: &'a str,
-    pub(super) reason: &'a str,
-    pub(super) message: &'a str,
+pub(crate) struct Condition<'a> {
+    pub(crate) type_: &'a str,
+    pub(crate) status: &'a str,
+    pub(crate) reason: &'a str,
+    pub(crate) message: &'a str,
 }
 
 fn conditions(object: &Value) -> impl Iterator<Item = Condition<'_>> {
@@ -62,7 +62,7 @@ fn conditions(object: &Value) -> impl Iterator<Item = Condition<'_>> {
     })
 }
 
-pub(super) fn condition<'a>(object: &'a Value, type_: &str) -> Option<Condition<'a>> {
+pub(crate) fn condition<'a>(object: &'a Value, type_: &str) -> Option<Condition<'a>> {
     conditions(object).find(|condition| condition.type_ == type_)
 }
 

@@ -12,9 +12,9 @@ use std::{
 use seedbed_seed::{LocalCluster, OPERATOR_UNIT};
 use serde_json::Value;
 
-pub(crate) use self::condition_log::{Key, is_ready, key_of};
+pub(crate) use self::condition_log::{Key, condition, is_ready, key_of};
 use self::{
-    condition_log::{ConditionLog, condition},
+    condition_log::ConditionLog,
     watch::{Change, Watch},
 };
 use crate::{console::Console, error::Error};

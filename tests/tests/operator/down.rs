@@ -2,12 +2,16 @@
 
 use nix::sys::signal::Signal;
 use seedbed_seed::{DownOptions, NoProgress};
-use seedbed_tests::fixtures::{cluster, namespace_with_host, wait_until_capacity_blocked};
+use seedbed_tests::fixtures::{cluster, namespace_with_host, wait_until_capacity_blocked, with};
 use seedbed_tests::{Case, TestContext, eventually};
+use serde_json::json;
 
-/// Returns the case of this module. It deletes the clusters of all other cases.
+/// Returns the case of this module. It kills the processes that all other cases need.
 pub fn case() -> Case {
-    Case::new("down: a retained machine survives a reboot", retained_machine_survives_reboot)
+    Case::new(
+        "down: deletes nothing while a machine is retained, also after a reboot",
+        retained_machine_survives_reboot,
+    )
 }
 
 async fn retained_machine_survives_reboot(ctx: TestContext) {
@@ -30,6 +34,18 @@ async fn retained_machine_survives_reboot(ctx: TestContext) {
     .await;
     let error = instance.down(DownOptions::default(), &mut NoProgress).unwrap_err().to_string();
     assert!(error.contains("machines without a cluster: rebooted.kept-cp-0,"), "{error}");
-    assert!(objects.find("DevCluster", "a").await.is_none(), "the operator did not delete the cluster");
+    let is_untouched = async || {
+        let found = objects.find("DevCluster", "a").await;
+        found.is_some_and(|found| found["metadata"]["deletionTimestamp"].is_null())
+    };
+    assert!(is_untouched().await, "`down` refused after it had deleted another cluster");
     ctx.env.virsh(&["undefine", "rebooted.kept-cp-0"]).unwrap();
+
+    objects
+        .create(with(cluster("b", "rebooted"), &json!({"spec": {"deletionPolicy": "Retain"}})))
+        .await
+        .unwrap();
+    let error = instance.down(DownOptions::default(), &mut NoProgress).unwrap_err().to_string();
+    assert!(error.contains("`deletionPolicy: Retain` (rebooted/b)"), "{error}");
+    assert!(is_untouched().await, "`down` refused after it had deleted another cluster");
 }
