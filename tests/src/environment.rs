@@ -63,10 +63,14 @@ fn other_releases() -> Vec<PathBuf> {
     std::env::split_paths(&paths).collect()
 }
 
+/// Returns a version that images/versions.env pins.
+pub fn pinned_version(key: &str) -> String {
+    let versions = fs::read_to_string(repository_root().join("images/versions.env")).unwrap();
+    versions.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap().to_owned()
+}
+
 fn build_release(with_guest_image: bool) -> PathBuf {
-    let images = repository_root().join("images");
-    let versions = fs::read_to_string(images.join("versions.env")).unwrap();
-    let version = versions.lines().find_map(|line| line.strip_prefix("KUBERNETES=")).unwrap();
+    let (images, version) = (repository_root().join("images"), pinned_version("KUBERNETES"));
     let script = images.join(if with_guest_image { "release" } else { "seed-tools" });
     let output = Command::new(&script).arg(version).stderr(std::process::Stdio::inherit()).output().unwrap();
     assert!(output.status.success(), "{}: {}", script.display(), output.status);
@@ -85,6 +89,9 @@ pub struct EnvironmentOptions {
 /// The directory of all instances. The path is short because Linux stores only 63 bytes of a loop device's file name
 /// (`LO_NAME_SIZE`).
 const INSTANCES_ROOT: &str = "/var/tmp/seedbed";
+
+/// The operator's `RUST_LOG`.
+pub const OPERATOR_LOG_FILTER: &str = "info,seedbed_operator=debug";
 
 /// The seed cluster of this test program, with the operator and a libvirtd.
 pub struct TestEnvironment {
@@ -141,7 +148,7 @@ impl TestEnvironment {
             kvm_record: None,
             simulator: None,
             operator: Some(programs.operator.clone()),
-            operator_log_filter: Some("info,seedbed_operator=debug".to_owned()),
+            operator_log_filter: Some(OPERATOR_LOG_FILTER.to_owned()),
             start_at_boot: false,
         };
         match instance.up(&up, &mut ProgressPrinter) {

@@ -27,7 +27,10 @@ mod wait;
 
 pub use self::{
     case::{Case, TestContext},
-    environment::{EnvironmentOptions, Programs, TestEnvironment, client, run_command},
+    environment::{
+        EnvironmentOptions, OPERATOR_LOG_FILTER, Programs, TestEnvironment, client, pinned_version,
+        run_command,
+    },
     objects::{Condition, Objects},
     suite::{Suite, repository_root},
     wait::{TIMEOUT, eventually, eventually_within, poll_until},

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{Mutex, OnceLock};
+use std::time::{Duration, Instant};
 
 use libtest_mimic::{Arguments, Conclusion, Failed, Trial};
 
@@ -27,6 +28,7 @@ pub struct Suite {
 
 static ENVIRONMENT: OnceLock<TestEnvironment> = OnceLock::new();
 static STARTING: Mutex<()> = Mutex::new(());
+static DURATIONS: Mutex<Vec<(Duration, String)>> = Mutex::new(Vec::new());
 
 fn environment(name: &'static str, options: EnvironmentOptions) -> &'static TestEnvironment {
     // If the environment does not start, each case tries again and fails with the reason.
@@ -41,18 +43,31 @@ impl Suite {
         arguments.test_threads.get_or_insert(self.threads);
         let (name, options) = (self.name, self.options);
         let trials = self.cases.into_iter().map(|case| {
-            Trial::test(case.name, move || {
+            Trial::test(case.name.clone(), move || {
                 let env = environment(name, options);
-                env.run_in_network(case.body).map_err(Failed::from)
+                let began = Instant::now();
+                let result = env.run_in_network(case.body);
+                DURATIONS.lock().unwrap().push((began.elapsed(), case.name));
+                result.map_err(Failed::from)
             })
             .with_ignored_flag(case.ignored)
         });
         let conclusion = libtest_mimic::run(&arguments, trials.collect());
+        print_durations();
         let torn_down = ENVIRONMENT.get().is_none_or(|env| tear_down(env, name, &conclusion));
         if conclusion.has_failed() || !torn_down {
             return ExitCode::FAILURE;
         }
         ExitCode::SUCCESS
+    }
+}
+
+/// Prints how long each case took, the slowest last.
+fn print_durations() {
+    let mut durations = DURATIONS.lock().unwrap();
+    durations.sort();
+    for (duration, name) in durations.iter() {
+        println!("{:7.1} s  {name}", duration.as_secs_f32());
     }
 }
 

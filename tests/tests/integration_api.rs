@@ -4,6 +4,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, reason = "panics fail the case")]
 
+#[path = "api/addon_script.rs"]
+mod addon_script;
 #[path = "api/apiserver_conformance.rs"]
 mod apiserver_conformance;
 #[path = "api/defaults.rs"]
@@ -25,5 +27,6 @@ fn main() -> ExitCode {
     cases.extend(kubectl_output::cases());
     cases.extend(recoverable_errors::cases());
     cases.extend(apiserver_conformance::cases());
+    cases.extend(addon_script::cases());
     Suite { name: "api", options: EnvironmentOptions::default(), threads: 4, cases }.run()
 }

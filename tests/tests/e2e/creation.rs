@@ -2,12 +2,12 @@
 
 use seedbed_seed::OPERATOR_UNIT;
 use seedbed_tests::objects::{condition, describe_conditions};
-use seedbed_tests::{Objects, TestContext};
+use seedbed_tests::{Objects, TestContext, run_command};
 use serde_json::Value;
 
 use super::environment::{
     CLUSTER, CONTROL_PLANE, CREATION_TIMEOUT, POOL, WORKER, assert_one_job_per_attempt, child_cluster,
-    print_progress, run_in_guest, sample_manifest, seed_objects, wait_for, wait_until_ready,
+    make_up, print_progress, run_in_guest, seed_objects, versions, wait_for, wait_until_ready,
 };
 
 /// Values of a machine that never change.
@@ -46,12 +46,12 @@ async fn wait_for_bootstrap(ctx: &TestContext, objects: &Objects, machine: &str,
     .await;
 }
 
-/// Kills the operator while guests boot, during `kubeadm init` and during `kubeadm join`. The operator continues each
+/// Runs `make up`, and kills the operator while guests boot, during `kubeadm init` and during `kubeadm join`. The operator continues each
 /// time and repeats nothing.
 pub async fn survives_killed_operator(ctx: TestContext) {
     let objects = seed_objects(&ctx);
-    let output = ctx.env.kubectl(&["apply", "-f", sample_manifest().to_str().unwrap()]).unwrap();
-    print!("{output}");
+    let mut up = make_up(&ctx);
+    let up = std::thread::spawn(move || run_command(&mut up));
     wait_for(&ctx, CREATION_TIMEOUT, "the first machine is running", async || {
         // Containers boot within one or two seconds, so the test does not wait for a certain machine.
         for machine in [CONTROL_PLANE, WORKER] {
@@ -75,6 +75,8 @@ pub async fn survives_killed_operator(ctx: TestContext) {
     print_progress("killed the operator during kubeadm join");
     wait_until_ready(&ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
     wait_until_ready(&ctx, CREATION_TIMEOUT, "NodePool", POOL).await;
+    up.join().unwrap().unwrap();
+    assert_eq!(objects.get("DevCluster", CLUSTER).await["status"]["version"], versions().0);
     assert_eq!(identity(&ctx, &objects, CONTROL_PLANE).await, control_plane);
     assert_eq!(identity(&ctx, &objects, WORKER).await, worker);
     for machine in [CONTROL_PLANE, WORKER] {

@@ -27,7 +27,9 @@ fn networks(ctx: &TestContext) -> Vec<String> {
 
 /// Deletes the cluster with `kubectl delete -f` and checks that nothing is left.
 pub async fn leaves_nothing(ctx: TestContext) {
-    ctx.env.kubectl(&["delete", "--wait=false", "-f", sample_manifest().to_str().unwrap()]).unwrap();
+    ctx.env
+        .kubectl(&["delete", "--ignore-not-found", "--wait=false", "-f", sample_manifest().to_str().unwrap()])
+        .unwrap();
     let seed = seed_objects(&ctx);
     wait_for(&ctx, CHANGE_TIMEOUT, "cluster, pool and machines are deleted", async || {
         let mut left = Vec::new();

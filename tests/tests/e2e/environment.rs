@@ -11,7 +11,9 @@ use base64::engine::general_purpose::STANDARD;
 use kube::config::Kubeconfig;
 use seedbed_seed::MachineType;
 use seedbed_tests::objects::{condition, describe_conditions};
-use seedbed_tests::{Objects, TestContext, poll_until, repository_root, run_command};
+use seedbed_tests::{
+    OPERATOR_LOG_FILTER, Objects, TestContext, pinned_version, poll_until, repository_root, run_command,
+};
 use serde_json::{Value, json};
 
 /// The cluster in the sample manifest.
@@ -33,6 +35,36 @@ pub const CHANGE_TIMEOUT: Duration = Duration::from_mins(25);
 /// Returns the path of the manifest that users apply.
 pub fn sample_manifest() -> PathBuf {
     repository_root().join("config/samples/devcluster.yaml")
+}
+
+/// Returns true in `make test`.
+pub fn is_short() -> bool {
+    std::env::var("SEEDBED_REAL").is_ok_and(|mode| mode == "short")
+}
+
+/// Returns the version with which the cluster is created, and the target of its upgrades. `make test` starts with a release that needs no
+/// compiler.
+pub fn versions() -> (String, String) {
+    if is_short() {
+        return (pinned_version("PREBUILT_KUBERNETES"), pinned_version("KUBERNETES"));
+    }
+    (pinned_version("KUBERNETES"), std::env::var("NEXT").unwrap_or_default())
+}
+
+/// Returns a command of the kubectl plugin for the environment's instance, as users run it on this machine.
+pub fn plugin(ctx: &TestContext, command: &str) -> Command {
+    let instance = ctx.env.instance();
+    let mut plugin = machine_command(&ctx.env.programs.supervisor);
+    plugin.env("SEEDBED_STATE", instance.root()).args(["--instance", instance.name(), command]);
+    plugin
+}
+
+/// Returns the command of `make up RELEASES=VERSION`. It finds the operator as the environment has started it.
+pub fn make_up(ctx: &TestContext) -> Command {
+    let mut up = plugin(ctx, "up");
+    up.args(["--no-addons", "--release", &versions().0]).env("RUST_LOG", OPERATOR_LOG_FILTER);
+    up.arg("--operator-binary").arg(&ctx.env.programs.operator);
+    up
 }
 
 /// Returns the seed cluster's objects in the namespace of the sample.

@@ -64,6 +64,31 @@ async fn wait_for_reason(ctx: &TestContext, reason: &str) -> String {
     .await
 }
 
+/// Returns the name of the machine.
+async fn cut_power_of_leader(ctx: &TestContext) -> String {
+    let leads = format!("{ASK_ETCD}/metrics | grep -qx 'etcd_server_is_leader 1'");
+    let leader = machines_where(ctx, "etcd has a leader", 1, &leads).await.remove(0);
+    ctx.env.virsh(&["destroy", &format!("default.{leader}")]).unwrap();
+    print_progress(&format!("cut the power of {leader}, the leader"));
+    leader
+}
+
+/// Adds two control planes, and cuts the power of etcd's leader. It comes back, and no acknowledged write is lost.
+pub async fn control_plane_survives_its_leader(ctx: TestContext) {
+    let writer = BackgroundWriter::start(&ctx, "leader", WRITE_TIMEOUT).await;
+    scale(&ctx, 3).await;
+    cut_power_of_leader(&ctx).await;
+    wait_for_healthy_members(&ctx, 3).await;
+    wait_until_ready(&ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
+    let written = writer.stop();
+    assert!(!written.acknowledged.is_empty(), "no write was acknowledged");
+    let child = child_cluster(&ctx, CLUSTER).await;
+    let reachable =
+        async || child.client.apiserver_version().await.map(drop).map_err(|error| error.to_string());
+    wait_for(&ctx, CHANGE_TIMEOUT, "the API answers", reachable).await;
+    assert_eq!(background_writer::lost_writes(&child, &written).await, Vec::<String>::new());
+}
+
 /// Adds two control planes, cuts the power of etcd's leader, replaces another machine, isolates the one that answers, and scales to one and
 /// back to three. The address of the API server stays the same, and no acknowledged write is lost.
 pub async fn control_plane_survives_a_failure(ctx: TestContext) {
@@ -74,10 +99,7 @@ pub async fn control_plane_survives_a_failure(ctx: TestContext) {
     let address = endpoint.as_str().and_then(|endpoint| endpoint.split(':').next()).unwrap();
     let has_address = format!("ip -oneline address show to {address} | grep -q .");
 
-    let leads = format!("{ASK_ETCD}/metrics | grep -qx 'etcd_server_is_leader 1'");
-    let failed = machines_where(&ctx, "etcd has a leader", 1, &leads).await.remove(0);
-    ctx.env.virsh(&["destroy", &format!("default.{failed}")]).unwrap();
-    print_progress(&format!("cut the power of {failed}, the leader"));
+    let failed = cut_power_of_leader(&ctx).await;
     // etcd still misses the failed machine. This one stays until that is back.
     let replaced = control_planes(&ctx).await.into_iter().find(|machine| *machine != failed).unwrap();
     let uid = objects.get("DevMachine", &replaced).await["metadata"]["uid"].clone();

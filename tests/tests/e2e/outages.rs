@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::addons;
 use super::environment::{
-    CHANGE_TIMEOUT, CLUSTER, WORKER, child_cluster, list_domains, machine_command, print_progress,
-    run_in_guest, seed_objects, wait_for, wait_until_ready,
+    CHANGE_TIMEOUT, CLUSTER, WORKER, child_cluster, list_domains, plugin, print_progress, run_in_guest,
+    seed_objects, wait_for, wait_until_ready,
 };
 use super::workloads::users_kubectl;
 
@@ -49,9 +49,8 @@ async fn end(ctx: &TestContext, patch: &Value) {
     wait_until_ready(ctx, CHANGE_TIMEOUT, "DevCluster", CLUSTER).await;
 }
 
-/// Isolates the worker, halts it, and cuts its power. It must come back each time, with its address and routes. Meanwhile, the
-/// other node answers for its load balancer.
-pub async fn nodes_come_back(ctx: TestContext) {
+/// Isolates the worker. It must come back with its address and routes. Meanwhile, the other node answers for its load balancer.
+pub async fn isolated_node_comes_back(ctx: TestContext) {
     let domain = format!("default.{WORKER}");
     let domain_id = || ctx.env.virsh(&["domid", &domain]).unwrap();
     let (before, first_boot) = (routes(&ctx).await, domain_id());
@@ -62,6 +61,12 @@ pub async fn nodes_come_back(ctx: TestContext) {
     end(&ctx, &json!({"spec": {"network": "Connected"}})).await;
     assert_eq!(routes(&ctx).await, before);
     addons::delete_load_balancers(&ctx);
+}
+
+/// Halts the worker, and cuts its power. It must come back each time.
+pub async fn stopped_node_comes_back(ctx: TestContext) {
+    let domain = format!("default.{WORKER}");
+    let domain_id = || ctx.env.virsh(&["domid", &domain]).unwrap();
     cause(&ctx, json!({"powerState": "Halted"}), "Halted").await;
     // systemd waits for up to 90 seconds until the processes of pods end.
     wait_for(&ctx, CHANGE_TIMEOUT, "the worker is off", async || {
@@ -82,20 +87,12 @@ pub async fn nodes_come_back(ctx: TestContext) {
     wait_until_ready(&ctx, CHANGE_TIMEOUT, "DevCluster", CLUSTER).await;
 }
 
-/// Runs a command of the kubectl plugin for the environment's instance, as users do on this machine.
-fn plugin(ctx: &TestContext, command: &str) {
-    let instance = ctx.env.instance();
-    let mut plugin = machine_command(&ctx.env.programs.supervisor);
-    plugin.env("SEEDBED_STATE", instance.root()).args(["--instance", instance.name(), command]);
-    print_progress(run_command(&mut plugin).unwrap().trim());
-}
-
 /// Stops everything that runs on the host, as a reboot does, and starts the instance again.
 pub async fn cluster_survives_a_reboot_of_the_host(ctx: TestContext) {
     let machines = list_domains(&ctx);
-    plugin(&ctx, "stop");
+    print_progress(run_command(&mut plugin(&ctx, "stop")).unwrap().trim());
     assert_eq!(ctx.env.instance().processes().unwrap(), []);
-    plugin(&ctx, "start");
+    print_progress(run_command(&mut plugin(&ctx, "start")).unwrap().trim());
     // This case's own clients are in the network namespace that was removed.
     eventually_within(CHANGE_TIMEOUT, "the cluster's API answers again", async || {
         let running = ctx.env.virsh(&["list", "--name"])?;

@@ -2,26 +2,25 @@
 //! be lost.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use seedbed_seed::OPERATOR_UNIT;
 use seedbed_tests::objects::{condition, describe_conditions};
-use seedbed_tests::{Objects, TestContext};
+use seedbed_tests::{Objects, TestContext, pinned_version};
 use serde_json::{Value, json};
 
 use super::background_writer::{BackgroundWriter, lost_writes};
 use super::environment::{
     CHANGE_TIMEOUT, CLUSTER, CONTROL_PLANE, CREATION_TIMEOUT, POOL, WORKER, child_cluster, print_progress,
-    run_in_guest, sample_manifest, seed_objects, wait_for, wait_until_ready,
+    run_in_guest, sample_manifest, seed_objects, versions, wait_for, wait_until_ready,
 };
 use super::high_availability;
 
-/// The version in the sample manifest.
-const OLD: &str = "v1.35.4";
+/// The version with which the cluster is created.
+static OLD: LazyLock<String> = LazyLock::new(|| versions().0);
 /// The target version of the upgrades.
-const NEW: &str = "v1.36.3";
-/// A version that needs two upgrades to reach [`NEW`].
-const OLDEST: &str = "v1.34.4";
+static NEW: LazyLock<String> = LazyLock::new(|| versions().1);
 /// The timeout for an upgrade or its rollback.
 const UPGRADE_TIMEOUT: Duration = Duration::from_mins(90);
 /// The timeout of a write. An emulated API server needs long.
@@ -34,18 +33,22 @@ pub async fn old_cluster_is_ready(ctx: TestContext) {
     ctx.env.kubectl(&["apply", "-f", sample_manifest().to_str().unwrap()]).unwrap();
     wait_until_ready(&ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
     wait_until_ready(&ctx, CREATION_TIMEOUT, "NodePool", POOL).await;
-    assert_eq!(server_version(&child_cluster(&ctx, CLUSTER).await).await.unwrap(), OLD);
+    assert_eq!(server_version(&child_cluster(&ctx, CLUSTER).await).await.unwrap(), OLD.as_str());
 }
 
 /// Changes `spec.version`, and reverts it during the soak.
 pub async fn reverted_version_rolls_back(ctx: TestContext) {
     let writer = BackgroundWriter::start(&ctx, "set-back", WRITE_TIMEOUT).await;
-    edit_version(&ctx, NEW);
-    let name = find_running_upgrade(&ctx, NEW).await;
+    edit_version(&ctx, NEW.as_str());
+    let name = find_running_upgrade(&ctx, NEW.as_str()).await;
     wait_for_step(&ctx, &name, "Soak").await;
     let child = child_cluster(&ctx, CLUSTER).await;
-    assert_eq!(server_version(&child).await.unwrap(), NEW, "the old API server still runs during the soak");
-    edit_version(&ctx, OLD);
+    assert_eq!(
+        server_version(&child).await.unwrap(),
+        NEW.as_str(),
+        "the old API server still runs during the soak"
+    );
+    edit_version(&ctx, OLD.as_str());
     print_progress("reverted spec.version");
     wait_for_phase(&ctx, &name, "Cancelled").await;
     assert_rolled_back(&ctx, &child).await;
@@ -58,7 +61,7 @@ pub async fn can_be_cancelled_without_api_server(ctx: TestContext) {
     let name = "by-hand";
     let upgrade = json!({
         "kind": "ClusterUpgrade", "metadata": {"name": name},
-        "spec": {"clusterRef": {"name": CLUSTER}, "version": NEW},
+        "spec": {"clusterRef": {"name": CLUSTER}, "version": NEW.as_str()},
     });
     seed_objects(&ctx).create(upgrade).await.unwrap();
     wait_for_log_line(&ctx, name, "ControlPlane", "phase api-server").await;
@@ -94,7 +97,7 @@ async fn fail_after_commit(ctx: &TestContext, name: &str, damage_snapshot: bool)
     child.create(config_map("before")).await.unwrap();
     let upgrade = json!({
         "kind": "ClusterUpgrade", "metadata": {"name": name},
-        "spec": {"clusterRef": {"name": CLUSTER}, "version": NEW, "soak": "10s", "onFailureAfterCommit": "RestoreSnapshot"},
+        "spec": {"clusterRef": {"name": CLUSTER}, "version": NEW.as_str(), "soak": "10s", "onFailureAfterCommit": "RestoreSnapshot"},
     });
     let upgrade = seed.create(upgrade).await.unwrap();
     wait_for_step(ctx, name, "Soak").await;
@@ -116,7 +119,7 @@ async fn fail_after_commit(ctx: &TestContext, name: &str, damage_snapshot: bool)
     assert_rolled_back(ctx, &child).await;
     wait_until_ready(ctx, CREATION_TIMEOUT, "NodePool", POOL).await;
     for node in child.list("Node", "").await {
-        assert_eq!(node["status"]["nodeInfo"]["kubeletVersion"], OLD);
+        assert_eq!(node["status"]["nodeInfo"]["kubeletVersion"], OLD.as_str());
     }
     child.get("ConfigMap", &format!("{name}-before")).await;
     let lost = child.find("ConfigMap", &format!("{name}-meanwhile")).await;
@@ -129,18 +132,18 @@ async fn fail_after_commit(ctx: &TestContext, name: &str, damage_snapshot: bool)
 /// Runs an upgrade to its end. The operator is killed at the start of each step, the control plane's machine loses
 /// power while kubeadm replaces the API server, and an image is missing on the worker.
 pub async fn completes_despite_failures(ctx: TestContext) {
-    let image = format!("{KUBE_PROXY_IMAGE}:{NEW}");
+    let image = format!("{KUBE_PROXY_IMAGE}:{}", *NEW);
     let ctr = |arguments: &'static str| format!("ctr --namespace k8s.io images {arguments}");
     let shell =
         async |command: String| run_in_guest(&ctx, WORKER, "/bin/sh", &["-c", &command]).await.unwrap();
     shell(format!("{} {image} || true", ctr("rm"))).await;
     assert!(!shell(ctr("ls -q")).await.contains(&image), "{image} was not deleted");
     let writer = BackgroundWriter::start(&ctx, "carried-out", WRITE_TIMEOUT).await;
-    edit_version(&ctx, NEW);
+    edit_version(&ctx, NEW.as_str());
     let seed = seed_objects(&ctx);
-    let name = find_running_upgrade(&ctx, NEW).await;
+    let name = find_running_upgrade(&ctx, NEW.as_str()).await;
     // The default soak time of five minutes would only make the test longer.
-    seed.patch("ClusterUpgrade", &name, &json!({"spec": {"soak": "1m"}})).await.unwrap();
+    seed.patch("ClusterUpgrade", &name, &json!({"spec": {"soak": "10s"}})).await.unwrap();
     let (mut started, mut power_cut) = (BTreeSet::new(), false);
     wait_for(&ctx, UPGRADE_TIMEOUT, "the upgrade is Done", async || {
         let upgrade = seed.get("ClusterUpgrade", &name).await;
@@ -184,9 +187,9 @@ pub async fn three_control_planes_are_upgraded(ctx: TestContext) {
     old_cluster_is_ready(ctx.clone()).await;
     high_availability::scale(&ctx, 3).await;
     let writer = BackgroundWriter::start(&ctx, "three", WRITE_TIMEOUT).await;
-    edit_version(&ctx, NEW);
+    edit_version(&ctx, NEW.as_str());
     let seed = seed_objects(&ctx);
-    let name = find_running_upgrade(&ctx, NEW).await;
+    let name = find_running_upgrade(&ctx, NEW.as_str()).await;
     seed.patch("ClusterUpgrade", &name, &json!({"spec": {"soak": "1m"}})).await.unwrap();
     let id = "ControlPlane/DevMachine/demo-cp-1";
     wait_for(&ctx, UPGRADE_TIMEOUT, "the second API server is being replaced", async || {
@@ -209,16 +212,17 @@ pub async fn three_control_planes_are_upgraded(ctx: TestContext) {
 
 /// Changes `spec.version` by two minor versions, which needs two upgrades.
 pub async fn one_edit_upgrades_two_minors(ctx: TestContext) {
+    let oldest = pinned_version("PREBUILT_KUBERNETES");
     let manifest = std::fs::read_to_string(sample_manifest()).unwrap();
-    assert!(manifest.contains(OLD), "{manifest}");
-    ctx.env.kubectl_with_manifest(&["apply"], &manifest.replace(OLD, OLDEST)).unwrap();
+    assert!(manifest.contains(OLD.as_str()), "{manifest}");
+    ctx.env.kubectl_with_manifest(&["apply"], &manifest.replace(OLD.as_str(), oldest.as_str())).unwrap();
     wait_until_ready(&ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
     wait_until_ready(&ctx, CREATION_TIMEOUT, "NodePool", POOL).await;
-    assert_eq!(server_version(&child_cluster(&ctx, CLUSTER).await).await.unwrap(), OLDEST);
+    assert_eq!(server_version(&child_cluster(&ctx, CLUSTER).await).await.unwrap(), oldest.as_str());
     let writer = BackgroundWriter::start(&ctx, "hopped", WRITE_TIMEOUT).await;
-    edit_version(&ctx, NEW);
+    edit_version(&ctx, NEW.as_str());
     let seed = seed_objects(&ctx);
-    for (from, to) in [(OLDEST, OLD), (OLD, NEW)] {
+    for (from, to) in [(oldest.as_str(), OLD.as_str()), (OLD.as_str(), NEW.as_str())] {
         let name = find_running_upgrade(&ctx, to).await;
         seed.patch("ClusterUpgrade", &name, &json!({"spec": {"soak": "1m"}})).await.unwrap();
         wait_for_phase(&ctx, &name, "Done").await;
@@ -234,13 +238,18 @@ async fn assert_upgraded(ctx: &TestContext) -> Objects {
     wait_until_ready(ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
     wait_until_ready(ctx, CREATION_TIMEOUT, "NodePool", POOL).await;
     let child = child_cluster(ctx, CLUSTER).await;
-    assert_eq!(server_version(&child).await.unwrap(), NEW);
+    assert_eq!(server_version(&child).await.unwrap(), NEW.as_str());
     for node in child.list("Node", "").await {
-        assert_eq!(node["status"]["nodeInfo"]["kubeletVersion"], NEW, "{}", node["metadata"]["name"]);
+        assert_eq!(
+            node["status"]["nodeInfo"]["kubeletVersion"],
+            NEW.as_str(),
+            "{}",
+            node["metadata"]["name"]
+        );
         assert_ne!(node["spec"]["unschedulable"], true);
     }
     let system = Objects::new(child.client.clone(), "kube-system");
-    let image = format!("{KUBE_PROXY_IMAGE}:{NEW}");
+    let image = format!("{KUBE_PROXY_IMAGE}:{}", *NEW);
     for pod in system.list("Pod", "k8s-app=kube-proxy").await {
         assert_eq!(pod["spec"]["containers"][0]["image"], image.as_str());
     }
@@ -341,7 +350,7 @@ fn print_steps(upgrade: &Value) {
 /// Checks that the old version runs and that the upgrade left nothing.
 async fn assert_rolled_back(ctx: &TestContext, child: &Objects) {
     wait_until_ready(ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
-    assert_eq!(server_version(child).await.unwrap(), OLD);
+    assert_eq!(server_version(child).await.unwrap(), OLD.as_str());
     let system = Objects::new(child.client.clone(), "kube-system");
     assert_no_upgrade_leftovers(ctx, &system).await;
     // After the upgrade, the operator reads the version from the API server again.

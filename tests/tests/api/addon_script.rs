@@ -1,0 +1,115 @@
+//! The script of the add-on image, with Helm and a real API server: an add-on deletes only what it created, and no data.
+
+use std::path::PathBuf;
+
+use seedbed_tests::{Case, Objects, TestContext, repository_root, run_command};
+use serde_json::{Value, json};
+
+/// Returns the cases of this module. They need the programs and charts in `SEEDBED_TEST_ADDONS`.
+pub fn cases() -> Vec<Case> {
+    let cases = [
+        Case::new("add-ons: removal keeps what existed before", removal_keeps_what_existed),
+        Case::new("add-ons: namespaces and definitions outlive their add-on", data_outlives_its_addon),
+        Case::new("add-ons: a release of an older script is removed safely", older_release_is_removed_safely),
+    ];
+    cases.into_iter().map(|case| case.only_if(addons().is_some())).collect()
+}
+
+fn addons() -> Option<PathBuf> {
+    std::env::var_os("SEEDBED_TEST_ADDONS").map(PathBuf::from)
+}
+
+/// Runs a shell command in the environment of the add-on's Job. `addon` is the script.
+fn run(ctx: &TestContext, command: &str, objects: &[Value]) {
+    let (entry, admin) = (addons().unwrap(), ctx.env.instance().admin_kubeconfig());
+    let manifest: Vec<String> = objects.iter().map(Value::to_string).collect();
+    let script = repository_root().join("images/addon-image");
+    let mut shell = ctx.env.seed_cluster.command("sh");
+    shell
+        .args(["-ec", command])
+        .env("MANIFEST", manifest.join("\n---\n"))
+        .env("CHARTS", entry.join("charts"));
+    shell.env("ADMIN_KUBECONFIG", &admin).env("KUBECONFIG", &admin);
+    shell.env("PATH", format!("{}:{}/bin:/usr/bin", script.display(), entry.display()));
+    run_command(&mut shell).unwrap_or_else(|output| panic!("{command}: {output}"));
+}
+
+fn object(kind: &str, name: &str) -> Value {
+    json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}})
+}
+
+/// Returns the objects among these that exist and are not being deleted.
+async fn alive<'a>(objects: &Objects, expected: &[(&str, &'a str)]) -> Vec<&'a str> {
+    let mut found = Vec::new();
+    for (kind, name) in expected {
+        if objects
+            .find(kind, name)
+            .await
+            .is_some_and(|found| found["metadata"]["deletionTimestamp"].is_null())
+        {
+            found.push(*name);
+        }
+    }
+    found
+}
+
+async fn removal_keeps_what_existed(ctx: TestContext) {
+    let shop = ctx.create_namespace("shop").await;
+    shop.create(object("ConfigMap", "orders")).await.unwrap();
+    shop.create(object("ConfigMap", "prices")).await.unwrap();
+    let all = [("Namespace", "shop"), ("ConfigMap", "orders"), ("ConfigMap", "prices"), ("ConfigMap", "own")];
+    let manifest = [object("Namespace", "shop"), object("ConfigMap", "prices"), object("ConfigMap", "own")];
+    run(&ctx, "addon install extra shop", &manifest);
+    assert_eq!(alive(&shop, &all).await, ["shop", "orders", "prices", "own"]);
+    // A Job that is repeated finds nothing to remove.
+    run(&ctx, "addon remove extra shop; addon remove extra shop", &[]);
+    assert_eq!(alive(&shop, &all).await, ["shop", "orders", "prices"]);
+    assert_eq!(shop.get("Namespace", "shop").await["metadata"]["labels"]["seedbed.dev/kept-from"], "extra");
+    assert_eq!(shop.list("Secret", "owner=helm").await, Vec::<Value>::new());
+}
+
+async fn data_outlives_its_addon(ctx: TestContext) {
+    let home = ctx.create_namespace("operators").await;
+    let version = json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}});
+    let definition = json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "notes.example.test"},
+        "spec": {"group": "example.test", "scope": "Cluster", "names": {"kind": "Note", "plural": "notes"}, "versions": [version]},
+    });
+    let manifest =
+        [object("Namespace", "notes"), definition, object("ConfigMap", "a"), object("ConfigMap", "b")];
+    let all = [("Namespace", "notes"), ("ConfigMap", "a"), ("ConfigMap", "b")];
+    run(&ctx, "addon install notes operators", &manifest);
+    // An update drops the namespace and a ConfigMap.
+    run(&ctx, "addon install notes operators", &manifest[1..3]);
+    assert_eq!(alive(&home, &all).await, ["notes", "a"]);
+    run(&ctx, "addon remove notes operators", &[]);
+    assert_eq!(alive(&home, &all).await, ["notes"]);
+    ctx.env.kubectl(&["get", "crd", "notes.example.test"]).unwrap();
+    run(&ctx, "addon install notes operators", &manifest);
+    assert_eq!(alive(&home, &all).await, ["notes", "a", "b"]);
+    assert_eq!(
+        ctx.env.kubectl(&["get", "crd", "--selector=seedbed.dev/kept-from", "--output=name"]).unwrap(),
+        ""
+    );
+}
+
+/// The first release took objects over without marking them.
+async fn older_release_is_removed_safely(ctx: TestContext) {
+    let store = ctx.create_namespace("store").await;
+    let created =
+        store.create(object("ConfigMap", "stock")).await.unwrap()["metadata"]["creationTimestamp"].clone();
+    // Creation times have whole seconds.
+    let install = format!(
+        r#"while [ "$(date -u +%FT%TZ)" = {created} ]; do sleep 0.1; done
+        export HOME=$(mktemp -d); cp -r "$CHARTS/manifest" ~/chart; mkdir ~/chart/objects; echo "$MANIFEST" >~/chart/objects/manifest.yaml
+        helm install older ~/chart --namespace store --take-ownership; rm -r "$HOME""#
+    );
+    run(
+        &ctx,
+        &install,
+        &[object("Namespace", "store"), object("ConfigMap", "stock"), object("ConfigMap", "own")],
+    );
+    run(&ctx, "addon remove older store", &[]);
+    let all = [("Namespace", "store"), ("ConfigMap", "stock"), ("ConfigMap", "own")];
+    assert_eq!(alive(&store, &all).await, ["store", "stock"]);
+}

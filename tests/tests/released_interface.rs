@@ -1,0 +1,159 @@
+//! What users wrote against the first release keeps working: nothing of its interface disappears or becomes stricter.
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests may panic")]
+
+use std::fs;
+use std::process::Command;
+
+use seedbed_crds::conditions::{Reason, condition};
+use seedbed_tests::{repository_root, run_command};
+use serde_json::{Value, json};
+
+fn read(path: &str) -> String {
+    fs::read_to_string(repository_root().join(path)).unwrap()
+}
+
+/// Returns the contents of all files in a folder.
+fn read_all(folder: &str) -> Vec<String> {
+    let files = fs::read_dir(repository_root().join(folder)).unwrap();
+    files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect()
+}
+
+fn has_word(text: &str, word: &str) -> bool {
+    text.split(|c: char| !(c.is_alphanumeric() || "-_".contains(c))).any(|found| found == word)
+}
+
+/// Returns the help of a command such as `kubectl-seedbed node halt`.
+fn help(command: &str) -> Result<String, String> {
+    let mut words = command.split(' ');
+    // target/debug/deps/<test program>
+    let program = std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join(words.next().unwrap());
+    run_command(Command::new(program).args(words).arg("--help"))
+}
+
+#[test]
+fn commands_flags_conditions_metrics_targets_and_values_still_exist() {
+    let makefile = read("Makefile");
+    let metrics = read_all("operator/src/metrics").concat();
+    let values: Value = serde_saphyr::from_str(&read("charts/seedbed-operator/values.yaml")).unwrap();
+    let exists = |line: &&str| {
+        let (kind, rest) = line.split_once(' ').unwrap();
+        let (name, parts) = rest.split_once(": ").unwrap_or((rest, ""));
+        let mut parts = parts.split_whitespace();
+        match kind {
+            "command" => help(name).is_ok_and(|help| parts.all(|flag| has_word(&help, flag))),
+            "condition" => {
+                let found = condition::ALL.iter().find(|type_| type_.name == name);
+                found.is_some_and(|type_| parts.all(|kind| type_.kinds.contains(&kind)))
+            }
+            "reason" => Reason::of(name).is_some(),
+            "metric" => metrics.contains(&format!("\"{name}\"")),
+            "target" => makefile.contains(&format!("\n{name}:")),
+            "variable" => has_word(&makefile, name),
+            "value" => values.pointer(name).is_some(),
+            _ => panic!("unknown line: {line}"),
+        }
+    };
+    let released = read("tests/released/interface.txt");
+    let missing: Vec<&str> = released.lines().filter(|line| !exists(line)).collect();
+    assert!(missing.is_empty(), "missing or incomplete:\n{}", missing.join("\n"));
+}
+
+fn entries(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn is_subset(part: &Value, whole: &Value) -> bool {
+    entries(part).all(|entry| entries(whole).any(|found| found == entry))
+}
+
+/// Returns where today's schema lacks a field of the released one, or may reject or change what that accepted.
+fn breaks(path: &str, released: &Value, today: &Value) -> Vec<String> {
+    let (Some(old), Some(new)) = (released.as_object(), today.as_object()) else {
+        return vec![format!("{path} is gone")];
+    };
+    let mut found = Vec::new();
+    for keyword in old.keys().chain(new.keys().filter(|keyword| !old.contains_key(*keyword))) {
+        let (old, new) = (&released[keyword], &today[keyword]);
+        let rules = |rules: &Value| entries(rules).map(|rule| rule["rule"].clone()).collect::<Value>();
+        let is_compatible = match keyword.as_str() {
+            "description" => true,
+            "properties" => {
+                for (name, field) in old.as_object().into_iter().flatten() {
+                    found.extend(breaks(&format!("{path}.{name}"), field, &new[name]));
+                }
+                true
+            }
+            "items" | "additionalProperties" if old.is_object() => {
+                found.extend(breaks(&format!("{path}[]"), old, new));
+                true
+            }
+            "required" => is_subset(new, old),
+            "x-kubernetes-validations" => is_subset(&rules(new), &rules(old)),
+            "enum" => new.is_null() || (!old.is_null() && is_subset(old, new)),
+            limit if limit.starts_with("max") => {
+                new.is_null() || (!old.is_null() && new.as_f64() >= old.as_f64())
+            }
+            limit if limit.starts_with("min") => {
+                new.is_null() || (!old.is_null() && new.as_f64() <= old.as_f64())
+            }
+            "pattern" => new.is_null() || old == new,
+            _ => old == new,
+        };
+        if !is_compatible {
+            found.push(format!("{path}: {keyword} was {old}, is {new}"));
+        }
+    }
+    found
+}
+
+#[test]
+fn crds_accept_what_the_first_release_accepted() {
+    let released: Vec<Value> = serde_json::from_str(&read("tests/released/crds.json")).unwrap();
+    let today: Vec<Value> =
+        read_all("crds/generated").iter().map(|text| serde_saphyr::from_str(text).unwrap()).collect();
+    let mut found = Vec::new();
+    for old in &released {
+        let kind = old["names"]["kind"].as_str().unwrap();
+        let new = &today.iter().find(|crd| crd["spec"]["names"]["kind"] == kind).unwrap()["spec"];
+        for field in ["/group", "/scope", "/names/plural", "/names/singular"] {
+            assert_eq!(old.pointer(field), new.pointer(field), "{kind}");
+        }
+        for list in ["shortNames", "categories"] {
+            assert!(is_subset(&old["names"][list], &new["names"][list]), "{kind}: {list}");
+        }
+        for old in entries(&old["versions"]) {
+            let new = entries(&new["versions"]).find(|version| version["name"] == old["name"]).unwrap();
+            assert_eq!(
+                (&old["served"], &old["subresources"]),
+                (&new["served"], &new["subresources"]),
+                "{kind}"
+            );
+            let columns = |version: &Value| {
+                entries(&version["additionalPrinterColumns"])
+                    .map(|column| column["name"].clone())
+                    .collect::<Value>()
+            };
+            assert!(is_subset(&columns(old), &columns(new)), "{kind}: columns");
+            found.extend(breaks(kind, &old["schema"]["openAPIV3Schema"], &new["schema"]["openAPIV3Schema"]));
+        }
+    }
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+#[test]
+fn comparison_finds_stricter_schemas_and_allows_looser_ones() {
+    let released = json!({"properties": {"a": {"maxLength": 5, "enum": ["x", "y"]}}});
+    let looser = json!({"properties": {"a": {"maxLength": 6, "enum": ["x", "y", "z"]}, "b": {"minimum": 1}}});
+    assert_eq!(breaks("", &released, &looser), Vec::<String>::new());
+    for stricter in [
+        json!({"properties": {}}),
+        json!({"properties": {"a": {"maxLength": 4}}}),
+        json!({"properties": {"a": {"enum": ["x"]}}}),
+        json!({"properties": {"a": {"minLength": 1}}}),
+        json!({"properties": {"a": {"default": "x"}}}),
+        json!({"properties": {"a": {}}, "required": ["a"]}),
+        json!({"properties": {"a": {}}, "x-kubernetes-validations": [{"rule": "has(self.a)"}]}),
+    ] {
+        assert_eq!(breaks("", &released, &stricter).len(), 1, "{stricter}");
+    }
+}
