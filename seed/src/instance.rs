@@ -468,6 +468,18 @@ mod tests {
     }
 
     #[test]
+    fn files_of_the_first_release_are_read() {
+        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released");
+        let instance = Instance::with_root(&released, "instance").unwrap();
+        let settings = instance.existing_settings().unwrap();
+        assert_eq!((settings.mode, settings.libvirt_uri()), (LibvirtMode::Namespace, "lxc:///system"));
+        assert!(!instance.is_sample_pending(), "its user may have deleted the sample");
+        let unit: crate::supervisor::Unit = files::read_json(&instance.path("unit.json")).unwrap().unwrap();
+        assert!(unit.in_namespace && unit.program.ends_with("seedbed-operator"));
+        assert!(!crate::ProcessId::read(&instance.path("operator.json")).unwrap().unwrap().is_running());
+    }
+
+    #[test]
     fn instances_have_distinct_ports_and_addresses() {
         let [a, b] = [0, 1].map(|slot| Settings { mode: LibvirtMode::Namespace, slot, machines: None });
         assert!(a.metrics_port() < b.api_port());

@@ -159,7 +159,7 @@ async fn control_plane_does_not_shrink_below_its_volumes() {
         &env,
         "DevCluster",
         "demo",
-        &["shop/data-demo-cp-1", "spec.controlPlane.localVolumePolicy"],
+        &["shop/data-demo-cp-2", "spec.controlPlane.localVolumePolicy"],
     );
     set(&env, "DevCluster", &json!({"controlPlane": {"localVolumePolicy": "Delete"}})).await;
     assert_eq!(names(&env), ["cp-0", "workers-0"]);

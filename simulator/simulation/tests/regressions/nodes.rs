@@ -17,7 +17,8 @@ async fn orphaned_node_is_deleted_after_a_network_partition() {
     ready_with(&env, 2).await;
     let address = child_address(&env);
     env.set_partitioned(address, true);
-    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 1})).unwrap();
+    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 1, "localVolumePolicy": "Delete"}))
+        .unwrap();
     until(&env, "deleted", async |env| env.list("DevMachine").len() == 2).await;
     assert!(has_node(&env, "demo-workers-1"), "the node was deleted");
     env.set_partitioned(address, false);
@@ -34,7 +35,8 @@ async fn orphaned_node_is_deleted_after_the_control_plane_resumes() {
     let control_plane =
         |state: &str| env.patch_spec("DevMachine", "demo-cp-0", &json!({"powerState": state})).unwrap();
     control_plane("Suspended");
-    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 1})).unwrap();
+    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 1, "localVolumePolicy": "Delete"}))
+        .unwrap();
     until(&env, "deleted", async |env| env.list("DevMachine").len() == 2).await;
     sleep(Duration::from_mins(5)).await;
     control_plane("Running");

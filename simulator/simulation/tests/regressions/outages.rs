@@ -142,7 +142,8 @@ async fn worker_that_is_replaced_without_the_api_gets_a_new_node() {
     ready_with(&env, 1).await;
     env.patch_spec("DevMachine", "demo-cp-0", &json!({"powerState": "Halted"})).unwrap();
     until(&env, "halted", async |env| child_api(env).is_none()).await;
-    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 0})).unwrap();
+    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 0, "localVolumePolicy": "Delete"}))
+        .unwrap();
     until(&env, "deleted", async |env| env.get("DevMachine", WORKER).is_none()).await;
     env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 1})).unwrap();
     until(&env, "created", async |env| env.get("DevMachine", WORKER).is_some()).await;

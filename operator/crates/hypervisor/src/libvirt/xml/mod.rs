@@ -22,3 +22,36 @@ pub(crate) use network::{NetworkXml, parse_network, render_network, render_reser
 pub(crate) use pool::{pool_path, render_pool};
 pub(crate) use size::resized;
 pub(crate) use volume::render_volume;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RELEASED_DOMAIN: &str = include_str!("../../../../../../tests/released/domain.xml");
+    const RELEASED_NETWORK: &str = include_str!("../../../../../../tests/released/network.xml");
+
+    #[test]
+    fn domain_and_network_of_the_first_release_keep_their_owner() {
+        let (domain, network) =
+            (parse_domain(RELEASED_DOMAIN).unwrap(), parse_network(RELEASED_NETWORK).unwrap());
+        let owner = domain.owner.unwrap();
+        assert_eq!(owner.machine.as_deref(), Some("demo-workers-0"));
+        assert_eq!(owner.cluster_uid, network.owner.unwrap().cluster_uid);
+        assert!(domain.root_file.unwrap().contains(&owner.machine_uid.unwrap()));
+        assert!(network.reservations.iter().any(|reservation| reservation.mac == domain.nics[0].mac));
+    }
+
+    #[test]
+    fn domain_of_the_first_release_changes_only_its_size() {
+        let before = parse_domain(RELEASED_DOMAIN).unwrap();
+        let after = parse_domain(&resized(RELEASED_DOMAIN, 3, 1 << 30)).unwrap();
+        assert_eq!(after, DomainXml { cpus: 3, memory_bytes: 1 << 30, ..before });
+    }
+
+    #[test]
+    fn domain_of_a_later_release_has_no_known_owner() {
+        let later = RELEASED_DOMAIN.replace("<seedbed:owner ", r#"<seedbed:owner format-version="2" "#);
+        assert_eq!(parse_domain(&later).unwrap().owner, None);
+        assert!(check_format(&later).is_err() && check_format(RELEASED_DOMAIN).is_ok());
+    }
+}
