@@ -58,7 +58,7 @@ impl ThrottledStatus for DevMachine {
             // Other machines depend on what this one holds on the host.
             || old.provider_id != new.provider_id
             || old.mac_address != new.mac_address
-            || old.size != new.size
+            || old.size.is_some() && old.size != new.size
             || old.settings != new.settings
             || old.restarted_at != new.restarted_at
             || old.shutdown_started_at != new.shutdown_started_at

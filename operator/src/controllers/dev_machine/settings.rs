@@ -87,7 +87,12 @@ async fn observe(
         return Ok(if has_settings(machine, cluster) { Settings::Current } else { Settings::Changed });
     };
     let domain = machine_details.domain.as_ref();
-    if !machine::is_node(machine) || domain.is_none_or(|domain| domain.power != PowerState::Running) {
+    // libvirtd 11.3 can crash if a container machine ends while a command is written to its agent.
+    let is_stopping = machine.status.as_ref().is_some_and(|status| status.shutdown_started_at.is_some());
+    if is_stopping
+        || !machine::is_node(machine)
+        || domain.is_none_or(|domain| domain.power != PowerState::Running)
+    {
         // The machine's own steps trigger the next reconcile.
         return Ok(Settings::Postponed(RequeueHint::Resync));
     }
@@ -118,7 +123,7 @@ async fn execute(
 ) -> Result<(), ReconcileError> {
     match (effect, update.as_mut()) {
         (Effect::RecordTemplate, _) => {
-            ctx.writes.annotate(&ctx.client, &scope.machine, json!(details.annotations)).await?
+            ctx.writes.annotate(&ctx.client, &scope.machine, json!(details.annotations)).await?;
         }
         (Effect::PersistSettings, before) => {
             // A guest runs each token once, and the same settings can come back. No version of the machine does.
@@ -136,7 +141,7 @@ async fn execute(
             });
         }
         (Effect::StartSettingsJob, Some(SettingsStatus { token: Some(token), .. })) => {
-            start_job(scope, token).await?
+            start_job(scope, token).await?;
         }
         (Effect::RecordSettingsSuccess, Some(update)) => (update.token, update.message) = (None, None),
         (Effect::RecordSettingsFailure, Some(update)) => {

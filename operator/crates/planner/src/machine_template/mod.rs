@@ -80,12 +80,11 @@ impl Template<'_> {
     /// Returns the hash of the settings that only a new machine can get.
     fn hash(&self) -> String {
         let Self { cluster, pool, contents } = *self;
-        let (role, machine, taints) = match pool {
-            Some(pool) => (MachineRole::Worker, &pool.machine, Some(&pool.node_taints)),
-            None => {
-                let own = &cluster.control_plane;
-                (MachineRole::ControlPlane, &own.machine, own.node_taints.as_ref())
-            }
+        let (role, machine, taints) = if let Some(pool) = pool {
+            (MachineRole::Worker, &pool.machine, Some(&pool.node_taints))
+        } else {
+            let own = &cluster.control_plane;
+            (MachineRole::ControlPlane, &own.machine, own.node_taints.as_ref())
         };
         let disks: BTreeMap<_, _> =
             machine.extra_disks.iter().map(|disk| (&disk.name, disk.size.bytes())).collect();
