@@ -6,7 +6,7 @@ use seedbed_tests::fixtures::{cluster, namespace_with_host, wait_until_capacity_
 use seedbed_tests::{Case, TestContext, eventually};
 use serde_json::json;
 
-/// Returns the case of this module. It kills the processes that all other cases need.
+/// Returns the case of this module. It removes the instance that all other cases need.
 pub fn case() -> Case {
     Case::new(
         "down: deletes nothing while a machine is retained, also after a reboot",
@@ -48,4 +48,8 @@ async fn retained_machine_survives_reboot(ctx: TestContext) {
     let error = instance.down(DownOptions::default(), &mut NoProgress).unwrap_err().to_string();
     assert!(error.contains("`deletionPolicy: Retain` (rebooted/b)"), "{error}");
     assert!(is_untouched().await, "`down` refused after it had deleted another cluster");
+
+    objects.patch("DevCluster", "b", &json!({"spec": {"deletionPolicy": "Delete"}})).await.unwrap();
+    instance.down(DownOptions::default(), &mut NoProgress).unwrap();
+    assert!(!instance.dir().exists());
 }
