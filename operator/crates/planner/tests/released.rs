@@ -6,9 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use seedbed_crds::{DevCluster, NodePool};
-use seedbed_planner::addons;
 use seedbed_planner::machine_template::{FileContents, Template, control_plane_hash, worker_hash};
 use seedbed_planner::upgrade::Version;
+use seedbed_planner::{addons, names};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -61,4 +61,14 @@ fn hashes_of_version_2_stay_the_same() {
     assert_pinned("hashes-v2.txt", |template| {
         template.annotations().iter().map(|(name, hash)| format!("{name} {hash}")).collect()
     });
+}
+
+/// A volume with another name would count as lost, and its machine would be replaced.
+#[test]
+fn root_volumes_keep_their_names() {
+    let domain = fs::read_to_string(released("domain.xml")).unwrap();
+    let uid = domain.split("machine-uid=\"").nth(1).unwrap().split('"').next().unwrap();
+    let name = |is_container| names::root_volume("default", "demo-workers-0", uid, is_container);
+    assert!(domain.contains(&format!("/{}'", name(true))), "{}", name(true));
+    assert_eq!(name(false), format!("default.demo-workers-0.{uid}.root.qcow2"));
 }

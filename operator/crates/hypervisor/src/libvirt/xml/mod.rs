@@ -37,7 +37,7 @@ mod tests {
         let owner = domain.owner.unwrap();
         assert_eq!(owner.machine.as_deref(), Some("demo-workers-0"));
         assert_eq!(owner.cluster_uid, network.owner.unwrap().cluster_uid);
-        assert!(domain.root_file.unwrap().contains(&owner.machine_uid.unwrap()));
+        assert!(domain.root_file.unwrap().ends_with(".root.raw"));
         assert!(network.reservations.iter().any(|reservation| reservation.mac == domain.nics[0].mac));
     }
 
