@@ -70,7 +70,7 @@ clean-cache: ## Delete the cache of built binaries and images
 ##@ Test changes
 
 .PHONY: test
-test: ## Run all checks and tests of CI (about 25 minutes)
+test: ## Run all checks and tests of CI (about 23 minutes)
 	@hack/test
 
 .PHONY: e2e
