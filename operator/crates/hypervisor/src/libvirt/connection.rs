@@ -8,7 +8,7 @@ use virt::connect::Connect;
 use virt::error::Error;
 
 use super::events::{Subscription, WorkerMessage, start_event_loop};
-use super::xml::Driver;
+use super::xml::{Driver, has_apparmor};
 use crate::{EventKind, HostEvent, HypervisorError};
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
@@ -23,12 +23,18 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// (<https://libvirt.org/news.html#v9-0-0-2023-01-16>).
 const MIN_BLOCK_COMMIT_VERSION: u32 = 9_000_000;
 
+/// The first libvirt version whose AppArmor profiles let QEMU commit an overlay: 12.1.0. Earlier ones deny writes to all backing files
+/// whenever they create a profile anew (<https://gitlab.com/libvirt/libvirt/-/work_items/806>). Some also forget disks of storage pools.
+const MIN_APPARMOR_VERSION: u32 = 12_001_000;
+
 /// An open connection.
 #[derive(Clone)]
 pub(super) struct Connection {
     pub connect: Connect,
     pub driver: Driver,
     pub supports_snapshots: bool,
+    /// Whether the host confines QEMU with AppArmor profiles that keep it from using its disks.
+    pub apparmor_denies_disks: bool,
 }
 
 #[derive(Clone)]
@@ -198,5 +204,8 @@ fn open(uri: &str) -> Result<Connection, Error> {
         Driver::Lxc => true,
         Driver::Test => false,
     };
-    Ok(Connection { connect, driver, supports_snapshots })
+    let apparmor_denies_disks = driver == Driver::Qemu
+        && connect.lib_version()? < MIN_APPARMOR_VERSION
+        && has_apparmor(&connect.capabilities()?);
+    Ok(Connection { connect, driver, supports_snapshots, apparmor_denies_disks })
 }

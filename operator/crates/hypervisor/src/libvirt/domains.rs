@@ -68,7 +68,11 @@ impl Session {
             self.container_xml(spec)?
         } else {
             let boot = self.boot_paths(&spec.boot)?;
-            let volumes = PoolVolumes { pool: &self.pool, boot: boot.as_ref() };
+            let volumes = PoolVolumes {
+                pool: &self.pool,
+                boot: boot.as_ref(),
+                without_apparmor: self.apparmor_denies_disks,
+            };
             render_domain(spec, volumes, self.driver).map_err(|error| self.xml_error(&error))?
         };
         self.connect.define_domain_xml(&xml).map(drop).map_err(|error| self.map_error(&error))

@@ -133,6 +133,7 @@ impl Libvirt {
             connect: connection.connect,
             driver: connection.driver,
             supports_snapshots: connection.supports_snapshots,
+            apparmor_denies_disks: connection.apparmor_denies_disks,
             operation: operation.to_owned(),
             pool: self.config.pool.clone(),
             consoles: self.consoles.clone(),

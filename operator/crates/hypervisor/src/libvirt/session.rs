@@ -16,6 +16,7 @@ pub(super) struct Session {
     pub connect: Connect,
     pub driver: Driver,
     pub supports_snapshots: bool,
+    pub apparmor_denies_disks: bool,
     /// Description of the operation for error messages.
     pub operation: String,
     /// Name of the storage pool.

@@ -29,6 +29,9 @@ impl Session {
         }
         let xml = domain.xml_desc(0).map_err(|error| self.map_error(&error))?;
         let parsed = parse_domain(&xml).map_err(|error| self.xml_error(&error))?;
+        if !self.can_commit(&parsed) {
+            return Err(HypervisorError::Unsupported { operation: self.operation.clone() });
+        }
         let overlay = self.path_beside_volume(parsed.disks.first(), &overlay_name(name, parsed.uuid))?;
         let xml = render_snapshot(SNAPSHOT_NAME, &overlay, &parsed.disks)
             .map_err(|error| self.xml_error(&error))?;
@@ -131,7 +134,7 @@ impl Session {
         self.remove_volume(&pool, &overlay_name(name, uuid))
     }
 
-    /// Returns true if the domain's disk has a snapshot, or `None` if the host has no snapshots.
+    /// Returns true if the domain's disk has a snapshot, or `None` if it cannot have one.
     pub(super) fn has_snapshot(
         &self,
         name: &str,
@@ -145,7 +148,12 @@ impl Session {
             Driver::Lxc => self.has_container_snapshot(name, found)?,
             Driver::Qemu | Driver::Test => self.find_snapshot(domain)?.is_some(),
         };
-        Ok(Some(has_snapshot))
+        Ok((has_snapshot || self.can_commit(found)).then_some(has_snapshot))
+    }
+
+    /// Returns false for a confined domain that an earlier release defined: its snapshot could never be committed.
+    fn can_commit(&self, domain: &DomainXml) -> bool {
+        !self.apparmor_denies_disks || domain.without_apparmor
     }
 
     /// Returns the snapshot if there is one. A lookup by name would log an error on the host if there is none.
@@ -185,12 +193,26 @@ mod tests {
             connect: Connect::open(Some(node)).unwrap(),
             driver: Driver::Qemu,
             supports_snapshots: true,
+            apparmor_denies_disks: false,
             operation: "test".to_owned(),
             pool: "images".to_owned(),
             consoles: Consoles::default(),
             volume_locks: VolumeLocks::default(),
             container_start: Arc::default(),
         }
+    }
+
+    #[test]
+    fn confined_domain_gets_no_snapshot() {
+        let session = Session { apparmor_denies_disks: true, ..session() };
+        let has_snapshot = |xml: &str| {
+            session.connect.define_domain_xml(xml).unwrap();
+            session.domain("a").unwrap().unwrap().has_snapshot
+        };
+        let confined = DOMAIN.replace("<memory>", &format!("<uuid>{}</uuid><memory>", Uuid::from_u128(7)));
+        assert_eq!(has_snapshot(&confined), None);
+        let free = confined.replace("</domain>", "<seclabel type='none' model='apparmor'/></domain>");
+        assert_eq!(has_snapshot(&free), Some(false));
     }
 
     #[test]

@@ -15,6 +15,8 @@ use crate::{AttachedDisk, Boot, DiskSpec, DomainSpec, DomainType, NicSpec, Owner
 /// code.
 const DISABLED_EMULATED_FEATURES: [&str; 5] = ["la57", "erms", "fsrm", "smap", "pku"];
 
+const APPARMOR: &str = "apparmor";
+
 const AGENT_CHANNEL: &str = "org.qemu.guest_agent.0";
 
 /// The parsed XML of a domain.
@@ -34,6 +36,8 @@ pub(crate) struct DomainXml {
     pub hotplugged_disks: Vec<(String, String)>,
     /// Number of free PCI Express ports for hot-plugged disks.
     pub free_ports: usize,
+    /// Whether the definition tells libvirt not to confine QEMU with AppArmor.
+    pub without_apparmor: bool,
 }
 
 /// A disk in the XML of a domain.
@@ -92,6 +96,8 @@ pub(crate) struct PoolVolumes<'a> {
     pub pool: &'a str,
     /// Host paths of kernel and initrd, required for [`Boot::Direct`].
     pub boot: Option<&'a BootPaths>,
+    /// Whether QEMU can use the disks only without an AppArmor profile.
+    pub without_apparmor: bool,
 }
 
 /// Renders the definition of a virtual machine. It refers to disks by pool and volume and contains no paths
@@ -124,7 +130,8 @@ pub(crate) fn render_domain(
             .child(cpu(spec))
             .child(Element::new("clock").attribute("offset", "utc"));
     }
-    domain.child(devices(spec, volumes.pool, driver)).render()
+    let label = || Element::new("seclabel").attribute("type", "none").attribute("model", APPARMOR);
+    domain.child(devices(spec, volumes.pool, driver)).children(volumes.without_apparmor.then(label)).render()
 }
 
 /// Renders the processor with a single socket. With several sockets, a Linux guest distrusts the time stamp
@@ -293,7 +300,18 @@ pub(crate) fn parse_domain(xml: &str) -> Result<DomainXml, XmlError> {
         root_file: root_file(&root),
         hotplugged_disks: listed_disks(&root),
         free_ports: free_ports(&root),
+        without_apparmor: root.all("seclabel").any(|label| {
+            label.value("type") == Some("none") && label.value("model").is_none_or(|model| model == APPARMOR)
+        }),
     })
+}
+
+/// Returns true if a host with these capabilities confines its domains with AppArmor.
+pub(crate) fn has_apparmor(capabilities: &str) -> bool {
+    let root = Element::parse(capabilities).unwrap_or_default();
+    let mut models =
+        root.all("host").flat_map(|host| host.all("secmodel")).filter_map(|found| found.get("model"));
+    models.any(|model| model.text.trim() == APPARMOR)
 }
 
 fn disks(root: &Element) -> Vec<DiskXml> {
@@ -431,14 +449,19 @@ mod tests {
 
     fn render(spec: &DomainSpec, driver: Driver) -> Element {
         let boot = BootPaths { kernel: "/pool/k".to_owned(), initrd: "/pool/i".to_owned() };
-        let xml = render_domain(spec, PoolVolumes { pool: "images", boot: Some(&boot) }, driver).unwrap();
+        let xml = render_domain(
+            spec,
+            PoolVolumes { pool: "images", boot: Some(&boot), without_apparmor: false },
+            driver,
+        )
+        .unwrap();
         Element::parse(&xml).unwrap()
     }
 
     #[test]
     fn rendered_domain_survives_parsing() {
         let boot = BootPaths { kernel: "/pool/k".to_owned(), initrd: "/pool/i".to_owned() };
-        let volumes = PoolVolumes { pool: "images", boot: Some(&boot) };
+        let volumes = PoolVolumes { pool: "images", boot: Some(&boot), without_apparmor: false };
         let domain = parse_domain(&render_domain(&spec(), volumes, Driver::Qemu).unwrap()).unwrap();
         assert_eq!(
             domain,
@@ -461,7 +484,20 @@ mod tests {
                 root_file: None,
                 hotplugged_disks: Vec::new(),
                 free_ports: 0,
+                without_apparmor: false,
             }
+        );
+    }
+
+    #[test]
+    fn domain_can_leave_apparmor_out() {
+        let host = |model: &str| {
+            format!("<capabilities><host><secmodel><model>{model}</model></secmodel></host></capabilities>")
+        };
+        assert!(has_apparmor(&host("apparmor")) && !has_apparmor(&host("selinux")));
+        let volumes = PoolVolumes { pool: "images", boot: None, without_apparmor: true };
+        assert!(
+            parse_domain(&render_domain(&spec(), volumes, Driver::Qemu).unwrap()).unwrap().without_apparmor
         );
     }
 

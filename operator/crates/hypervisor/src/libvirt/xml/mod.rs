@@ -11,8 +11,8 @@ mod volume;
 
 pub(crate) use container::{ContainerDisk, ContainerSources, IMAGES_DIR, render_container};
 pub(crate) use domain::{
-    BootPaths, DiskXml, DomainXml, Driver, PoolVolumes, next_disk_letter, parse_domain, render_domain,
-    render_hotplug_disk, render_nic, render_snapshot, snapshot_domain_xml,
+    BootPaths, DiskXml, DomainXml, Driver, PoolVolumes, has_apparmor, next_disk_letter, parse_domain,
+    render_domain, render_hotplug_disk, render_nic, render_snapshot, snapshot_domain_xml,
 };
 pub(crate) use element::XmlError;
 pub(crate) use metadata::{
