@@ -28,30 +28,35 @@ fail() {
   exit 1
 }
 
-# build_state SCRATCH: prints the progress of the build in that folder. Scripts that know it override this function.
-build_state() { :; }
+# build_state SCRATCH: prints the progress of a compiler in that folder. Scripts that know more override this function.
+build_state() {
+  local module=$1/module
+  if [ -e "$module/total" ]; then printf '%s of at most %s packages' "$(grep -c '^[^ ]*$' "$module/log")" "$(<"$module/total")"; fi
+}
 
 # Typical build times with two cores, by cache label.
 usual_time() {
   case $1 in
     go-kubernetes-*) printf '5 to 15 min' ;;
     go-coredns-* | go-containerd-* | guest-base-*) printf '1 to 4 min' ;;
-    addons | flannel) printf '5 to 15 min' ;;
+    download-* | pack) printf 'a minute at 10 MB/s' ;;
+    addon-* | flannel) printf '2 to 10 min' ;;
     *) printf 'less than 2 min' ;;
   esac
 }
 
-# start_reporting WHAT USUAL_TIME COMMAND...: prints a progress line every ten seconds until stop_reporting. COMMAND prints the state of the
-# build.
+# start_reporting WHAT USUAL_TIME COMMAND...: reports the progress until stop_reporting. COMMAND prints the state of the build. With
+# SEEDBED_PROGRESS=live, the command line shows these lines in place of each other. Otherwise there is one each minute.
 start_reporting() {
-  local what=$1 usual=$2 began=$EPOCHSECONDS parent=$BASHPID silence state
+  local what=$1 usual=$2 began=$EPOCHSECONDS parent=$BASHPID interval=60 silence state
   shift 2
+  if [ "${SEEDBED_PROGRESS:-}" = live ]; then interval=2; fi
   (
     # Reading from a pipe that nobody writes to needs no `sleep` process, which would outlive this shell.
     exec {silence}<> <(:)
-    until read -r -t 10 -u "$silence" || ! kill -0 "$parent" 2>/dev/null; do
+    until read -r -t "$interval" -u "$silence" || ! kill -0 "$parent" 2>/dev/null; do
       state=$("$@" 2>/dev/null) || state=''
-      progress "building $what: $((EPOCHSECONDS - began)) s${state:+, $state}; usually $usual"
+      progress "… $what: $((EPOCHSECONDS - began)) s${state:+, $state}; usually $usual"
     done
   ) &
   reporter=$!
@@ -85,7 +90,7 @@ require_commands() {
     case $command in
       go) fail "the command go is not on the PATH: install Go from https://go.dev/dl/" ;;
       cargo) fail "the command cargo is not on the PATH: install Rust from https://rustup.rs" ;;
-      *) fail "the command $command is not on the PATH: run hack/install" ;;
+      *) fail "the command $command is not on the PATH: \`kubectl seedbed doctor\` or hack/install names its package" ;;
     esac
   done
 }
@@ -108,6 +113,37 @@ as_root() {
   fi
 }
 
+# as_owner COMMAND...: runs the command as the user who owns the cache. `kubectl seedbed up` has asked for root once, runs these scripts as
+# root, and sets SEEDBED_OWNER to that user's UID:GID.
+as_owner() {
+  if [ -z "${SEEDBED_OWNER:-}" ]; then
+    "$@"
+  else
+    setpriv --reuid "${SEEDBED_OWNER%:*}" --regid "${SEEDBED_OWNER#*:}" --init-groups -- \
+      env --unset=SEEDBED_OWNER PATH="${SEEDBED_USER_PATH:-$PATH}" "$@"
+  fi
+}
+
+# bootstrap_debian SCRATCH SUITE ROOT OPTION...: installs Debian into ROOT, which is below SCRATCH, with these options of mmdebstrap.
+bootstrap_debian() {
+  local scratch=$1 suite=$2 root=$3 bootstrap=(mmdebstrap) tools
+  shift 3
+  if ! command -v mmdebstrap >/dev/null; then
+    tools=$("$images_dir/debian-tools" "$suite")
+    mkdir "$scratch/tools"
+    as_root tar --extract --file "$tools/root.tar" --directory "$scratch/tools" --numeric-owner
+    # shellcheck disable=SC2016 # for the inner shell
+    bootstrap=(unshare --mount -- sh -ec 'mkdir -p "$0/tools$0"; mount --bind "$0" "$0/tools$0"
+      for folder in /dev /proc /sys; do mount --rbind "$folder" "$0/tools$folder"; done
+      cp --dereference --remove-destination /etc/resolv.conf /etc/hosts "$0/tools/etc/"
+      PATH=/usr/sbin:/usr/bin exec "$(command -v chroot)" "$0/tools" mmdebstrap "$@"' "$scratch")
+  fi
+  # INITRD=No skips the distribution's initrd, because images/guest-image builds one.
+  as_root env TMPDIR="$scratch" INITRD=No "${bootstrap[@]}" --quiet --mode=root --format=directory --aptopt='APT::Install-Recommends "false"' \
+    "$@" "$suite" "$root" >"$scratch/log" 2>&1 </dev/null ||
+    { cat "$scratch/log" >&2; fail "mmdebstrap of $suite failed; its output is above"; }
+}
+
 # digest_of FILE: prints its SHA-256 in hex.
 digest_of() {
   local sum
@@ -124,7 +160,7 @@ image_tag() {
 }
 
 # needs_loader PROGRAM: succeeds if it starts only with the system's dynamic loader, as most programs of conda-forge do.
-needs_loader() { [[ $(LC_ALL=C readelf --program-headers "$1") = *INTERP* ]]; }
+needs_loader() { ldd "$1" &>/dev/null; }
 
 # deterministic_tar OUT FOLDER: creates a tar file that depends only on the names and contents of the files.
 deterministic_tar() {
@@ -136,13 +172,13 @@ deterministic_tar() {
 open_cache() {
   require_commands flock
   if [ ! -e "$cache/$cache_marker" ]; then
-    mkdir -p "$cache"
+    as_owner mkdir -p "$cache"
     if [ -n "$(ls -A "$cache")" ] && [ ! -e "$cache/$cache_marker" ]; then
       fail "$cache contains other files and is not a Seedbed cache (no $cache_marker in it): set SEEDBED_CACHE to another folder"
     fi
-    : >"$cache/$cache_marker"
+    as_owner touch "$cache/$cache_marker"
   fi
-  mkdir -p "$cache/locks" "$cache/unfinished"
+  as_owner mkdir -p "$cache"/{downloads,locks,sources,unfinished}
 }
 
 # remove_tree FOLDER: deletes the folder, as root if it contains files of root.
@@ -161,17 +197,18 @@ sweep_unfinished() {
   done
 }
 
+# entry_path LABEL INPUTS: prints the path of a cache entry, which may not exist yet.
+entry_path() { printf '%s/%s-%s\n' "$cache" "$1" "$(printf '%s\n' "$2" | sha256sum | cut -c1-16)"; }
+
 # cached LABEL INPUTS BUILDER [ARG...]: prints the path of a cache entry and builds it if it does not exist. INPUTS is a text with everything
 # that determines the content. `BUILDER ENTRY SCRATCH ARG...` has to fill the folder ENTRY and may use SCRATCH for temporary files. The
 # variable `final` contains the path that ENTRY gets at the end.
 cached() {
-  local label=$1 inputs=$2 key entry
-  shift 2
-  key=$(printf '%s\n' "$inputs" | sha256sum | cut -c1-16)
-  entry=$cache/$label-$key
+  local entry
+  entry=$(entry_path "$1" "$2")
   if [ ! -d "$entry" ]; then
     open_cache
-    build_entry "$label-$key" "$@" >&2
+    build_entry "${entry##*/}" "${@:3}" >&2
   fi
   printf '%s\n' "$entry"
 }
@@ -182,7 +219,7 @@ cached() {
 build_ahead() {
   # With a process group of its own, the compilers end together with this script.
   set -m
-  "$@" </dev/null >/dev/null 2>&1 &
+  SEEDBED_AHEAD=1 "$@" </dev/null >/dev/null 2>&1 &
   set +m
   trap stop_ahead EXIT
 }
@@ -213,6 +250,7 @@ build_entry() (
   exec {users}<"$cache/$cache_marker"
   flock --shared "$users"
   sweep_unfinished
+  as_owner touch "$cache/locks/$entry_name"
   exec {lock}>"$cache/locks/$entry_name"
   if ! flock --nonblock "$lock"; then
     start_reporting "${label#go-}" "$(usual_time "$label")" printf 'waiting for the process that builds it'
@@ -227,31 +265,11 @@ build_entry() (
   start_reporting "${label#go-}" "$(usual_time "$label")" build_state "$entry_work/scratch"
   "$builder" "$entry_work/entry" "$entry_work/scratch" "$@"
   stop_reporting
+  if [ -n "${SEEDBED_OWNER:-}" ]; then chown -R "$SEEDBED_OWNER" "$entry_work/entry"; fi
   # Write the content to the disk before the rename, so that a power loss leaves no incomplete entry.
   sync --file-system "$entry_work/entry"
   mv -T "$entry_work/entry" "$final"
 )
-
-# use_own_go_settings: makes the results of Go independent of the user's environment.
-use_own_go_settings() {
-  export GOOS=linux GOARCH=amd64 GOAMD64=v1 CGO_ENABLED=0 GOWORK=off GOFLAGS=-mod=mod GOEXPERIMENT=
-  [ "$(go env GOSUMDB)" != off ] || fail "Go's checksum database is disabled (GOSUMDB=off), but it has to verify modules: unset GOSUMDB"
-}
-
-# compile BIN COMMAND@VERSION... [./FOLDER...]: compiles commands with the Go module in the current folder, which build_state observes.
-compile() {
-  local bin=$1
-  shift
-  go get "$@" 2>log || { cat log >&2; fail "cannot download the Go modules: see the output above"; }
-  go list -deps "${@%@*}" 2>log >packages || { cat log >&2; fail "cannot load the packages: see the output above"; }
-  : >log
-  wc -l <packages >total
-  go build -v -buildvcs=false -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' -o "$bin/" "${@%@*}" 2>log ||
-    { grep ' ' log >&2; fail "go build failed: see the output above"; }
-}
-
-# source_of MODULE VERSION PATH: prints a path in a module.
-source_of() { printf '%s/%s\n' "$(go mod download -json "$1@$2" | jq -r .Dir)" "$3"; }
 
 # archive REFERENCE ARGUMENT...: builds an image in the cache entry $entry; see oci-archive.
 archive() {
