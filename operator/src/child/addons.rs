@@ -6,6 +6,7 @@
 use ipnet::Ipv4Net;
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use seedbed_crds::{Addon, HttpProxy};
@@ -29,6 +30,10 @@ const NAMESPACE: &str = "kube-system";
 ///
 /// It runs as the cluster's administrator, so only the nodes' mirrors may serve it. No name below `invalid` resolves (RFC 6761).
 const IMAGE: &str = "registry.seedbed.invalid/seedbed/addons:v1";
+
+/// The add-ons whose images `images/addon-images` provides.
+const WITH_IMAGES: [&str; 6] =
+    ["flannel", "kube-network-policies", "local-path-provisioner", "metallb", "metrics-server", "traefik"];
 
 /// The certificate authorities that a node trusts, including `containerd.trustedCAs`. The image has none.
 const TRUSTED_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
@@ -98,7 +103,7 @@ fn job(
                 "containers": [{
                     "name": "helm",
                     "image": IMAGE,
-                    // `make up` replaces the image when its charts change.
+                    // `kubectl seedbed up` replaces the image when its charts change.
                     "imagePullPolicy": "Always",
                     // Some add-ons need to know what the kernel can do.
                     "securityContext": {"capabilities": {"add": ["NET_ADMIN"]}},
@@ -129,6 +134,8 @@ pub struct ExistingAddonJob {
     pub created_at: Timestamp,
     /// Why its pods do not start or have failed, unless the Job is complete.
     pub problems: PodProblems,
+    /// Which image a node cannot pull and what to do, if Seedbed provides that image.
+    pub missing_image: Option<String>,
     /// Identifies the Job.
     pub reference: JobRef,
 }
@@ -147,10 +154,44 @@ pub(super) async fn list(
         let Some(mut existing) = existing(job) else { continue };
         if existing.job.state != ChildJobState::Complete {
             existing.problems = jobs::pod_problems(client, cluster, &existing.reference).await?;
+            existing.missing_image = missing_image(client, cluster, &existing).await?;
         }
         all.push(existing);
     }
     Ok(all)
+}
+
+async fn missing_image(
+    client: &Client,
+    cluster: &ClusterKey,
+    existing: &ExistingAddonJob,
+) -> Result<Option<String>, ChildClusterError> {
+    let AddonJob { addon, namespace, .. } = &existing.job;
+    if existing.problems.pending.as_ref().is_some_and(|why| why.contains(IMAGE)) {
+        return Ok(Some("`kubectl seedbed up` loads the image that installs add-ons".to_owned()));
+    }
+    if !WITH_IMAGES.contains(&addon.as_str()) {
+        return Ok(None);
+    }
+    let pods = Api::<Pod>::namespaced(client.clone(), namespace).list(&ListParams::default()).await;
+    let pods = pods.map_err(|error| {
+        ChildClusterError::new(cluster, format!("list the pods of add-on {addon}"), &error)
+    })?;
+    Ok(unpulled_image(addon, &pods.items))
+}
+
+/// Names an image of the add-on that a kubelet has failed to pull, and the command that provides it.
+fn unpulled_image(addon: &str, pods: &[Pod]) -> Option<String> {
+    let statuses = pods.iter().filter_map(|pod| pod.status.as_ref());
+    let containers =
+        statuses.flat_map(|pod| pod.init_container_statuses.iter().chain(&pod.container_statuses).flatten());
+    let mut unpulled = containers.filter(|container| {
+        let reason = container.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref());
+        // The namespace can have pods of others. The repositories of all these images contain the add-on's name.
+        matches!(reason, Some("ErrImagePull" | "ImagePullBackOff")) && container.image.contains(addon)
+    });
+    let image = &unpulled.next()?.image;
+    Some(format!("a node cannot pull {image}: run `kubectl seedbed addon load {addon}`"))
 }
 
 fn existing(job: &Job) -> Option<ExistingAddonJob> {
@@ -166,6 +207,7 @@ fn existing(job: &Job) -> Option<ExistingAddonJob> {
         },
         created_at: job.creation_timestamp().map(|at| at.0).unwrap_or_default(),
         problems: PodProblems::default(),
+        missing_image: None,
         reference: JobRef::of(job),
     })
 }
@@ -201,6 +243,27 @@ mod tests {
         let (registry, _) = image.split_once('/').unwrap();
         assert_eq!(registry.rsplit('.').next(), Some("invalid"));
         assert!(include_str!("../../../images/addons").contains(&format!("\nregistry={registry}\n")));
+    }
+
+    #[test]
+    fn image_that_cannot_be_pulled_names_its_command() {
+        let found = |image: &str, reason: &str| {
+            let container = json!({"name": "a", "image": image, "state": {"waiting": {"reason": reason}}});
+            let pod = json!({"metadata": {}, "status": {"initContainerStatuses": [container]}});
+            unpulled_image("flannel", &[serde_json::from_value(pod).unwrap()])
+        };
+        assert_eq!(
+            found("ghcr.io/flannel-io/flannel:v1", "ImagePullBackOff").unwrap(),
+            "a node cannot pull ghcr.io/flannel-io/flannel:v1: run `kubectl seedbed addon load flannel`"
+        );
+        assert_eq!(found("ghcr.io/flannel-io/flannel:v1", "ContainerCreating"), None);
+        assert_eq!(found("web:dev", "ErrImagePull"), None);
+        for addon in WITH_IMAGES {
+            assert!(
+                include_str!("../../../images/addon-images").contains(&format!("\n  {addon})\n")),
+                "{addon}"
+            );
+        }
     }
 
     #[test]

@@ -25,6 +25,8 @@ pub struct DesiredAddon {
     pub revision: String,
     /// Whether it is the pod network, without which nodes are not Ready.
     pub is_network: bool,
+    /// Whether it is one of Seedbed's charts without values of the user. It then needs no other add-on before it.
+    pub is_independent: bool,
 }
 
 impl DesiredAddon {
@@ -48,17 +50,21 @@ impl DesiredAddon {
 /// installed again; `tests/released.rs` pins it.
 pub fn desired(cluster: &DevClusterSpec, version: Version) -> Vec<DesiredAddon> {
     let cni = &cluster.cni;
-    // A later operator may install another version of the chart, but not because of that alone.
-    let network = pod_network::release(cni.type_).map(|release| (release, json!(cni), true));
-    let addons = cluster.addons.iter();
-    let addons = addons.map(|addon| ((addon.name.as_str(), addon.release_namespace()), json!(addon), false));
-    let desired = |((name, namespace), settings, is_network): ((&str, &str), Value, bool)| DesiredAddon {
+    let desired = |(name, namespace): (&str, &str), settings: Value| DesiredAddon {
         name: name.to_owned(),
         namespace: namespace.to_owned(),
         revision: addon_revision(&settings.to_string(), version.minor),
-        is_network,
+        is_network: false,
+        is_independent: false,
     };
-    network.into_iter().chain(addons).map(desired).collect()
+    // A later operator may install another version of the chart, but not because of that alone.
+    let network = pod_network::release(cni.type_)
+        .map(|release| DesiredAddon { is_network: true, ..desired(release, json!(cni)) });
+    let addons = cluster.addons.iter().map(|addon| DesiredAddon {
+        is_independent: addon.chart.is_none() && addon.manifest.is_none() && addon.values.is_empty(),
+        ..desired((&addon.name, addon.release_namespace()), json!(addon))
+    });
+    network.into_iter().chain(addons).collect()
 }
 
 /// A Job in the cluster.
@@ -144,7 +150,7 @@ pub fn next_sequence<'a>(jobs: impl IntoIterator<Item = &'a AddonJob>) -> u64 {
     jobs.into_iter().map(|job| job.sequence).max().unwrap_or_default().saturating_add(1)
 }
 
-/// One Job runs at a time, so that add-ons take little memory and processor time from workloads.
+/// Independent add-ons that follow each other in the list are installed side by side. Every other Job runs alone, in the order of the list.
 fn next_job(desired: &[DesiredAddon], jobs: &[AddonJob]) -> Option<AddonAction> {
     let wanted = |job: &AddonJob| job.is_current(desired);
     let is_removed = |job: &AddonJob| !desired.iter().any(|addon| addon.is_release_of(job));
@@ -163,7 +169,10 @@ fn next_job(desired: &[DesiredAddon], jobs: &[AddonJob]) -> Option<AddonAction> 
         let is_last_record = is_removed(job) && of_addon(&job.addon).len() == 1;
         return Some(if is_last_record { remove(job) } else { delete(job) });
     }
-    if jobs.iter().any(|job| job.state == ChildJobState::Running) {
+    let running: Vec<_> = jobs.iter().filter(|job| job.state == ChildJobState::Running).collect();
+    let is_independent =
+        |job: &&AddonJob| desired.iter().any(|addon| addon.is_independent && addon.is_release_of(job));
+    if !running.iter().all(is_independent) {
         return None;
     }
     for addon in desired {
@@ -173,7 +182,10 @@ fn next_job(desired: &[DesiredAddon], jobs: &[AddonJob]) -> Option<AddonAction> 
             continue;
         }
         match own.iter().find(|job| wanted(job)) {
-            None => return Some(AddonAction::Install(addon.name.clone())),
+            None if running.is_empty() || addon.is_independent => {
+                return Some(AddonAction::Install(addon.name.clone()));
+            }
+            None => return None,
             Some(current) if current.state == ChildJobState::Complete => {
                 if let Some(old) = own.iter().find(|job| !wanted(job)) {
                     return Some(delete(old));
@@ -181,6 +193,9 @@ fn next_job(desired: &[DesiredAddon], jobs: &[AddonJob]) -> Option<AddonAction> 
             }
             Some(_) => {}
         }
+    }
+    if !running.is_empty() {
+        return None;
     }
     jobs.iter().filter(|job| is_removed(job)).find_map(|job| {
         let own = of_addon(&job.addon);

@@ -41,7 +41,7 @@ use scope::ClusterScope;
 /// reported as Unknown for a moment after the operator starts.
 const INITIAL_SYNC_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval at which the Jobs of add-ons are checked while one runs.
-const ADDON_POLL_INTERVAL: Duration = Duration::from_secs(5);
+const ADDON_POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// What fails if the cluster cannot be observed, for messages.
 const OBSERVATION: &str = "observing the cluster";
 

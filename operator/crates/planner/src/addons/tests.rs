@@ -1,7 +1,13 @@
 use super::*;
 
 fn addon(name: &str, revision: &str) -> DesiredAddon {
-    DesiredAddon { name: name.into(), namespace: name.into(), revision: revision.into(), is_network: false }
+    DesiredAddon {
+        name: name.into(),
+        namespace: name.into(),
+        revision: revision.into(),
+        is_network: false,
+        is_independent: false,
+    }
 }
 
 fn job(addon: &str, revision: &str, state: ChildJobState) -> AddonJob {
@@ -163,4 +169,30 @@ fn addon_moves_to_another_namespace() {
         settle(&moved, &mut jobs),
         [remove("a"), delete("a", "1"), delete("a", REMOVAL), install("a")]
     );
+}
+
+#[test]
+fn independent_addons_run_side_by_side_and_others_in_order() {
+    let addons = json!([
+        {"name": "metallb"}, {"name": "traefik"}, {"name": "own", "manifest": "{}"}, {"name": "cert-manager"},
+        {"name": "metrics-server", "values": {"tls": {"type": "cert-manager"}}},
+    ]);
+    let machine = json!({"cpus": 2, "memory": "2Gi", "disk": "8Gi"});
+    let spec = json!({"version": "v1.35.4", "hostRef": {"name": "a"}, "controlPlane": {"machine": machine}, "addons": addons});
+    let desired = desired(&serde_json::from_value(spec).unwrap(), Version::parse("v1.35.4").unwrap());
+    let (mut jobs, mut waves) = (Vec::new(), Vec::new());
+    while jobs.len() < desired.len() {
+        let mut wave = Vec::new();
+        while let Some(AddonAction::Install(name)) = next(&desired, &with_jobs(&jobs)) {
+            let revision = &desired.iter().find(|addon| addon.name == name).unwrap().revision;
+            jobs.push(job(&name, revision, ChildJobState::Running));
+            wave.push(name);
+        }
+        assert!(!wave.is_empty(), "{waves:?}");
+        waves.push(wave.join(" "));
+        for job in &mut jobs {
+            job.state = ChildJobState::Complete;
+        }
+    }
+    assert_eq!(waves, ["metallb traefik", "own", "cert-manager", "metrics-server"]);
 }

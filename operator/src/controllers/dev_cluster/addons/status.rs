@@ -78,8 +78,9 @@ pub fn condition(
     let failed = jobs.iter().find_map(|existing| match &existing.job.state {
         ChildJobState::Failed(why) if existing.job.is_current(&desired) => {
             let (job, why) = (&existing.job, existing.problems.last_failure.as_ref().unwrap_or(why));
+            let image = existing.missing_image.as_ref().map(|image| format!("; {image}")).unwrap_or_default();
             Some(format!(
-                "{}: {} failed: {why}; correct the add-on, or run `kubectl --namespace kube-system delete job {}` in the cluster to try again",
+                "{}: {} failed: {why}{image}; correct the add-on, or run `kubectl --namespace kube-system delete job {}` in the cluster to try again",
                 job.addon,
                 job_of(job),
                 addon_job(&job.addon, &job.revision)
@@ -87,15 +88,22 @@ pub fn condition(
         }
         _ => None,
     });
-    let working = jobs.iter().find(|existing| existing.job.state == ChildJobState::Running).map(|existing| {
-        let verb = if existing.job.revision == REMOVAL { "removing" } else { "installing" };
-        let (job, problems) = (&existing.job, &existing.problems);
-        let mut parts =
-            vec![format!("{verb} {}: {} is running since {}", job.addon, job_of(job), existing.created_at)];
-        parts.extend(problems.pending.iter().map(|why| format!("its pod does not start: {why}")));
-        parts.extend(problems.last_failure.iter().map(|why| format!("its last attempt failed: {why}")));
-        parts.join("; ")
-    });
+    let working =
+        jobs.iter().filter(|existing| existing.job.state == ChildJobState::Running).map(|existing| {
+            let verb = if existing.job.revision == REMOVAL { "removing" } else { "installing" };
+            let (job, problems) = (&existing.job, &existing.problems);
+            let mut parts = vec![format!(
+                "{verb} {}: {} is running since {}",
+                job.addon,
+                job_of(job),
+                existing.created_at
+            )];
+            parts.extend(problems.pending.iter().map(|why| format!("its pod does not start: {why}")));
+            parts.extend(problems.last_failure.iter().map(|why| format!("its last attempt failed: {why}")));
+            parts.extend(existing.missing_image.clone());
+            parts.join("; ")
+        });
+    let working = working.reduce(|all, one| format!("{all}; {one}"));
     let until = upgrade.map(|name| format!("; waiting for ClusterUpgrade {name}")).unwrap_or_default();
     let missing: Vec<&str> =
         desired.iter().filter(|addon| !has_completed(jobs, addon)).map(|addon| addon.name.as_str()).collect();
