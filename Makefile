@@ -9,7 +9,7 @@ SHELL := /bin/bash
 
 INSTANCE ?= $(or $(SEEDBED_INSTANCE),default)
 SEEDBED := $(or $(CARGO_TARGET_DIR),target)/debug/kubectl-seedbed
-UP_FLAGS = $(if $(MACHINES),--machines $(MACHINES)) $(if $(LIBVIRT),--libvirt $(LIBVIRT)) $(foreach release,$(RELEASES),--release $(release)) $(foreach release,$(PRELOAD),--preload-images $(release))
+UP_FLAGS = $(if $(MACHINES),--machines $(MACHINES)) $(if $(LIBVIRT),--libvirt $(LIBVIRT)) $(if $(PACK),--pack '$(PACK)') $(foreach release,$(RELEASES),--release $(release)) $(foreach release,$(PRELOAD),--preload-images $(release))
 
 # $(call enabled,NAME) is empty unless the variable says yes. To make itself, every text is true, also "0".
 YES := 1 y yes true on Y YES Yes TRUE True ON
@@ -34,6 +34,7 @@ cli:
 .PHONY: up
 # Every step prints the time since make started.
 up: export SEEDBED_STARTED := $(shell date +%s)
+up: export SEEDBED_CHECKOUT := $(CURDIR)
 up: cli ## Start a seed cluster and create the sample cluster (MACHINES=kvm|container|emulated RELEASES='v1.35.4 …')
 	@$(ON_INTERRUPT); $(SEEDBED) --instance $(INSTANCE) up $(UP_FLAGS)
 
@@ -67,6 +68,10 @@ status: cli ## Show the running processes and the state of the clusters
 clean-cache: ## Delete the cache of built binaries and images
 	@hack/clean-cache
 
+.PHONY: dist
+dist: ## Build the .deb, the tarball and the packed release in target/dist (DIST_URL=where you will publish them)
+	@hack/dist $(if $(DIST_URL),--url '$(DIST_URL)')
+
 ##@ Test changes
 
 .PHONY: test
@@ -74,7 +79,7 @@ test: ## Run all checks and tests of CI (about 23 minutes)
 	@hack/test
 
 .PHONY: e2e
-e2e: ## Run the slow tests, for hours (SUITES='simulation containers takeover emulated')
+e2e: ## Run the slow tests, for hours (SUITES='simulation containers install takeover emulated')
 	@hack/e2e $(SUITES)
 
 .PHONY: e2e-upgrade
@@ -82,7 +87,7 @@ e2e-upgrade: ## Test all outcomes of an upgrade on container machines (NEXT=v1.3
 	@hack/test --upgrade
 
 .PHONY: e2e-host
-e2e-host: ## Test container machines on an emulated Debian 13 host (half an hour)
+e2e-host: ## Install and use the package on an emulated Debian 13 laptop (about an hour)
 	@hack/e2e-host
 
 SEEDS ?= 1000

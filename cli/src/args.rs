@@ -2,19 +2,77 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, Parser, Subcommand, error::ErrorKind};
+use clap_complete::Shell;
 use seedbed_seed::{LibvirtMode, MachineType};
 
 /// Create Kubernetes clusters from virtual machines or containers on this machine.
 #[derive(Debug, Parser)]
 #[command(name = "kubectl-seedbed", bin_name = "kubectl seedbed", version, disable_help_subcommand = true)]
 pub(crate) struct Cli {
-    /// Name of the instance. Each instance has its own seed, network, machines and directory. Default: the
-    /// instance whose kubeconfig is in `KUBECONFIG`, else `default`.
-    #[arg(long, env = "SEEDBED_INSTANCE", global = true)]
-    pub(crate) instance: Option<String>,
+    #[command(flatten)]
+    pub(crate) target: Target,
     #[command(subcommand)]
     pub(crate) command: Command,
+}
+
+/// The flags that select an instance or another seed cluster.
+#[derive(Debug, Args)]
+pub(crate) struct Target {
+    /// Name of the instance. Each instance has its own seed, network, machines and directory. Default: the
+    /// instance whose kubeconfig is in `KUBECONFIG`, else `default`.
+    #[arg(long, env = "SEEDBED_INSTANCE", global = true, display_order = 100)]
+    pub(crate) instance: Option<String>,
+    /// The kubeconfig of a seed cluster, instead of an instance. For `up`, the file that gets the contexts.
+    #[arg(long, global = true, value_name = "FILE", display_order = 101)]
+    pub(crate) kubeconfig: Option<PathBuf>,
+    /// The context of a seed cluster, instead of an instance. Default if no instance exists: the current context.
+    #[arg(long, global = true, display_order = 102)]
+    pub(crate) context: Option<String>,
+    /// The namespace in the seed cluster. Default: that of the context for a named object, and all for lists.
+    #[arg(long, short, global = true, display_order = 103)]
+    pub(crate) namespace: Option<String>,
+}
+
+impl Cli {
+    /// Parses the arguments of this process. Exits if they are invalid.
+    pub(crate) fn from_arguments() -> Self {
+        let cli = Self::parse();
+        if let Some(flag) = cli.flag_without_effect() {
+            let message = format!(
+                "{flag} has no effect on this command; --instance selects an instance on this machine"
+            );
+            Self::command().error(ErrorKind::ArgumentConflict, message).exit();
+        }
+        cli
+    }
+
+    /// Returns a flag that the command would ignore. `down --context production` must not remove the default instance.
+    fn flag_without_effect(&self) -> Option<&'static str> {
+        let Target { context, namespace, .. } = &self.target;
+        match self.command {
+            Command::Approve(_) | Command::Check(_) | Command::Node(_) | Command::Status => None,
+            _ if namespace.is_some() => Some("--namespace"),
+            Command::Contexts(_) => None,
+            _ if context.is_some() => Some("--context"),
+            Command::Up(_) => None,
+            _ => self.target.names_context().then_some("--kubeconfig"),
+        }
+    }
+
+    pub(crate) fn is_verbose(&self) -> bool {
+        matches!(&self.command, Command::Up(args) if args.verbose)
+    }
+}
+
+impl Command {
+    /// Returns true if the command needs root.
+    pub(crate) fn changes_machine(&self) -> bool {
+        matches!(
+            self,
+            Self::Up(_) | Self::Start | Self::Stop | Self::Down(_) | Self::Trust(_) | Self::Supervise
+        )
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -29,6 +87,8 @@ pub(crate) enum Command {
     Start,
     /// Delete the clusters and remove the instance from this machine.
     Down(DownArgs),
+    /// Check whether this machine can run an instance, and show what to do if it cannot.
+    Doctor(HostArgs),
     /// Open a shell in which kubectl, virsh and curl reach the seed and all clusters.
     Shell,
     /// Run a command in the same environment as `shell`.
@@ -39,6 +99,8 @@ pub(crate) enum Command {
     },
     /// Show the processes and clusters of the instance.
     Status,
+    /// Add a context for each cluster to your kubeconfig, and remove those of deleted clusters.
+    Contexts(ContextsArgs),
     /// List objects in the clusters that nothing acts on, such as an Ingress without a controller.
     Check(CheckArgs),
     /// Allow an upgrade with `approval: Manual` to pass its point of no return.
@@ -53,11 +115,45 @@ pub(crate) enum Command {
     /// Use images that are not in a public registry.
     #[command(subcommand)]
     Image(ImageCommand),
+    /// Provide the images of add-ons to nodes that cannot pull them.
+    #[command(subcommand)]
+    Addon(AddonCommand),
     /// Trust the certificates of the clusters' ingresses, so that browsers open their sites.
     Trust(TrustArgs),
     /// Run the instance's supervisor. `up` starts it.
     #[command(hide = true)]
     Supervise,
+    /// Make the names of clusters resolve on this machine. The supervisor starts it.
+    #[command(hide = true)]
+    PublishNames,
+    /// Print a script with which a shell completes `kubectl-seedbed`.
+    Completion {
+        /// The shell.
+        shell: Shell,
+    },
+    /// Print the completions of the last word, for kubectl.
+    #[command(hide = true, disable_help_flag = true)]
+    Complete {
+        #[arg(last = true)]
+        words: Vec<String>,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AddonCommand {
+    /// Download or build the images of add-ons, and make them available to all clusters of the instance.
+    Load {
+        /// `flannel`, `kube-network-policies`, `local-path-provisioner`, `metallb`, `metrics-server` or `traefik`.
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ContextsArgs {
+    /// Remove all contexts of this seed cluster instead.
+    #[arg(long)]
+    pub(crate) remove: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
@@ -84,9 +180,6 @@ pub(crate) enum NodeCommand {
 pub(crate) struct NodeArgs {
     /// Name of the node, which is also the name of its `DevMachine`.
     pub(crate) name: String,
-    /// Namespace of the `DevMachine`.
-    #[arg(long, short, default_value = "default")]
-    pub(crate) namespace: String,
 }
 
 #[derive(Debug, Subcommand)]
@@ -99,39 +192,68 @@ pub(crate) enum ImageCommand {
 }
 
 #[derive(Debug, Args)]
-#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
-pub(crate) struct UpArgs {
+pub(crate) struct HostArgs {
     /// The libvirt to use: `system` (this machine's), `namespace` (one for the instance) or `none` (a
-    /// simulated host without virtual machines). Default: `system` if it answers, else `namespace`.
+    /// simulated host without virtual machines). Default: `namespace`.
     #[arg(long, env = "SEEDBED_LIBVIRT", value_name = "MODE")]
     pub(crate) libvirt: Option<LibvirtMode>,
     /// The machine type of clusters: `kvm`, `container` or `emulated`. Default: `kvm` if it works, else
     /// `container`.
     #[arg(long, env = "SEEDBED_MACHINES", value_name = "TYPE")]
     pub(crate) machines: Option<MachineType>,
+}
+
+#[derive(Debug, Args)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
+pub(crate) struct UpArgs {
+    #[command(flatten)]
+    pub(crate) host: HostArgs,
+    /// The file or URL of a packed release, which `make dist` writes. The sample cluster gets its version, and
+    /// nothing has to be built.
+    #[arg(
+        long,
+        env = "SEEDBED_PACK",
+        value_name = "FILE_OR_URL",
+        hide_env_values = true,
+        conflicts_with = "no_release"
+    )]
+    pub(crate) pack: Option<String>,
     /// A Kubernetes version that clusters can use (may be repeated). The sample cluster gets the first. Default: the
-    /// version in images/versions.env.
+    /// version that this release of Seedbed was tested with.
     #[arg(long = "release", value_name = "VERSION", env = "SEEDBED_RELEASES", value_delimiter = ' ')]
     pub(crate) releases: Vec<String>,
     /// A Kubernetes version whose container images are added to the guest images of the other releases, so
     /// that an upgrade to it does not import them (may be repeated). Default: none.
     #[arg(long = "preload-images", value_name = "VERSION", env = "SEEDBED_PRELOAD", value_delimiter = ' ')]
     pub(crate) preloaded_releases: Vec<String>,
-    /// Build no release. The seed starts, but cannot create clusters.
+    /// Get no release. The seed starts, but cannot create clusters.
     #[arg(long, conflicts_with = "releases", requires = "no_sample")]
     pub(crate) no_release: bool,
     /// Do not create the sample cluster.
     #[arg(long)]
     pub(crate) no_sample: bool,
-    /// Do not build and load the images of add-ons. Clusters then have neither load balancers nor volumes.
+    /// Do not get and load the images of add-ons. Clusters then have neither load balancers nor volumes.
     #[arg(long)]
     pub(crate) no_addons: bool,
     /// Do not start the operator.
     #[arg(long, requires = "no_sample")]
     pub(crate) no_operator: bool,
-    /// The path of the operator's program. Default: build the program.
+    /// The path of the operator's program. Default: the one that was installed with this program.
     #[arg(long, value_name = "PATH", conflicts_with = "no_operator")]
     pub(crate) operator_binary: Option<PathBuf>,
+    /// Add the contexts of the clusters to your kubeconfig. Default: ask on a terminal, if the instance is new.
+    #[arg(long)]
+    pub(crate) contexts: bool,
+    /// Do not ask, and do not add them.
+    #[arg(long, conflicts_with = "contexts")]
+    pub(crate) no_contexts: bool,
+    /// The file that gets the names of nodes and Ingresses; empty for none. Default: /etc/hosts, unless this machine
+    /// uses systemd-resolved.
+    #[arg(long, env = "SEEDBED_HOSTS_FILE", value_name = "FILE")]
+    pub(crate) hosts_file: Option<String>,
+    /// Print every step and every change of a condition.
+    #[arg(long)]
+    pub(crate) verbose: bool,
     /// How long to wait until the sample cluster is ready, in minutes.
     #[arg(long, default_value_t = 45)]
     pub(crate) timeout: u64,
@@ -141,18 +263,12 @@ pub(crate) struct UpArgs {
 pub(crate) struct ApproveArgs {
     /// Name of the `ClusterUpgrade`.
     pub(crate) name: String,
-    /// Namespace of the `ClusterUpgrade`.
-    #[arg(long, short, default_value = "default")]
-    pub(crate) namespace: String,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
     /// Name of the `DevCluster`. Default: all clusters.
     pub(crate) name: Option<String>,
-    /// Namespace of the `DevCluster`.
-    #[arg(long, short, default_value = "default")]
-    pub(crate) namespace: String,
 }
 
 #[derive(Debug, Args)]
@@ -178,8 +294,6 @@ pub(crate) struct DownArgs {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
 
     #[test]
@@ -192,6 +306,14 @@ mod tests {
         let cli = Cli::parse_from(["x", "run", "kubectl", "get", "nodes", "-o", "wide"]);
         let Command::Run { command } = cli.command else { panic!("not `run`") };
         assert_eq!(command, ["kubectl", "get", "nodes", "-o", "wide"]);
+    }
+
+    #[test]
+    fn commands_for_this_machine_refuse_a_context() {
+        let refused = |line: &str| Cli::parse_from(line.split(' ')).flag_without_effect();
+        assert_eq!(refused("x down --context production"), Some("--context"));
+        assert_eq!(refused("x --kubeconfig /nowhere stop"), Some("--kubeconfig"));
+        assert_eq!(refused("x --context a node halt b -n c"), None);
     }
 
     #[test]

@@ -1,27 +1,33 @@
-//! Prints progress with the elapsed time.
+//! Prints results with the elapsed time. On a terminal, the last line shows what a long command is doing.
 
 use std::{
     env,
-    io::{self, Write},
-    time::{SystemTime, UNIX_EPOCH},
+    io::{self, BufRead as _, IsTerminal as _, Write},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 use seedbed_seed::{Outcome, ProgressReporter};
+
+use crate::error::Error;
 
 /// The environment variable with the start time in Unix seconds. Scripts use it to print the same elapsed
 /// time.
 pub(crate) const START_TIME_VARIABLE: &str = "SEEDBED_STARTED";
 
 /// The terminal, and the time at which the command started.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Console {
     started: u64,
+    /// Whether activities are printed like results.
+    verbose: bool,
+    last_line: ProgressBar,
 }
 
 impl Console {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(verbose: bool) -> Self {
         let inherited = env::var(START_TIME_VARIABLE).ok().and_then(|text| text.parse().ok());
-        Self { started: inherited.unwrap_or_else(now) }
+        Self { started: inherited.unwrap_or_else(now), verbose, last_line: ProgressBar::hidden() }
     }
 
     /// Returns the time at which the command started, in Unix seconds.
@@ -29,26 +35,74 @@ impl Console {
         self.started
     }
 
+    /// Shows activities in the last line from now on, if the output is a terminal.
+    pub(crate) fn go_live(&self) {
+        let Ok(style) = ProgressStyle::with_template("{since:>5} s {spinner}{wide_msg}") else { return };
+        let started = self.started;
+        let since = move |_: &ProgressState, out: &mut dyn std::fmt::Write| {
+            let _ = write!(out, "{}", now().saturating_sub(started));
+        };
+        if !self.verbose {
+            self.last_line.set_style(style.with_key("since", since));
+            self.last_line.set_draw_target(ProgressDrawTarget::stdout());
+            self.last_line.enable_steady_tick(Duration::from_millis(200));
+        }
+    }
+
+    pub(crate) fn is_live(&self) -> bool {
+        !self.last_line.is_hidden()
+    }
+
+    /// Removes the last line.
+    pub(crate) fn close(&self) {
+        self.last_line.finish_and_clear();
+    }
+
+    /// Shows something that is not worth a line of its own.
+    pub(crate) fn activity(&self, step: &str, text: &str) {
+        if self.verbose {
+            self.print_step(step, text);
+        }
+        self.last_line.set_message(format!("{step:<14} {}", text.lines().next().unwrap_or_default()));
+    }
+
     /// Prints a message of a step with the elapsed time.
-    pub(crate) fn print_step(&mut self, step: &str, text: &str) {
+    pub(crate) fn print_step(&self, step: &str, text: &str) {
         let elapsed = now().saturating_sub(self.started);
-        let mut lines = text.lines();
-        let first = lines.next().unwrap_or_default();
-        self.print(&format!("{elapsed:>5} s  {step:<14} {first}"));
-        for line in lines {
-            self.print(&format!("{:24} {line}", ""));
+        let text = text.trim_end().replace('\n', &format!("\n{:24}", ""));
+        self.print(&format!("{elapsed:>5} s  {step:<14} {text}"));
+    }
+
+    pub(crate) fn print_outcome(&self, step: &str, outcome: &Outcome) {
+        match outcome {
+            Outcome::Changed(message) => self.print_step(step, message),
+            Outcome::Unchanged(message) => self.print_step(step, &format!("unchanged: {message}")),
         }
     }
 
     /// Prints a line. Ignores errors, so that the command continues if nobody reads its output.
-    #[expect(clippy::unused_self, reason = "all output goes through the console")]
-    pub(crate) fn print(&mut self, text: &str) {
-        let _ = writeln!(io::stdout(), "{text}");
+    pub(crate) fn print(&self, text: &str) {
+        let _ = self.last_line.suspend(|| writeln!(io::stdout(), "{text}"));
     }
 
-    #[expect(clippy::unused_self, reason = "all output goes through the console")]
-    pub(crate) fn error(&mut self, error: &dyn std::error::Error) {
-        let _ = writeln!(io::stderr(), "error: {error}");
+    pub(crate) fn print_error(&self, text: &str) {
+        let _ = self.last_line.suspend(|| writeln!(io::stderr(), "{text}"));
+    }
+
+    /// Asks a question. An empty answer means `default`. Returns `None` without a terminal, where nobody can answer.
+    pub(crate) fn confirm(&self, question: &str, default: bool) -> Result<Option<bool>, Error> {
+        if !(io::stdin().is_terminal() && io::stdout().is_terminal()) {
+            return Ok(None);
+        }
+        let mut answer = String::new();
+        let read = self.last_line.suspend(|| {
+            write!(io::stdout(), "{question} {} ", if default { "[Y/n]" } else { "[y/N]" })?;
+            io::stdout().flush()?;
+            io::stdin().lock().read_line(&mut answer)
+        });
+        let has_answer = read.map_err(Error::file("read", "/dev/stdin"))? > 0;
+        let answer = answer.trim().to_lowercase();
+        Ok(Some(if answer.is_empty() { default && has_answer } else { answer == "y" || answer == "yes" }))
     }
 }
 
@@ -58,10 +112,7 @@ impl ProgressReporter for Console {
     }
 
     fn finish(&mut self, step: &str, outcome: &Outcome) {
-        match outcome {
-            Outcome::Changed(message) => self.print_step(step, message),
-            Outcome::Unchanged(message) => self.print_step(step, &format!("unchanged: {message}")),
-        }
+        self.print_outcome(step, outcome);
     }
 }
 

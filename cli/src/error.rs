@@ -7,31 +7,29 @@ use std::{io, path::PathBuf};
 pub(crate) enum Error {
     #[error(transparent)]
     Seed(#[from] seedbed_seed::Error),
-    #[error(
-        "found no checkout of Seedbed (images/versions.env) above {} or the working directory: run this command in a checkout",
-        program.display()
-    )]
-    NoCheckout { program: PathBuf },
-    #[error("{}: found no line `{key}=…`", file.display())]
-    NotPinned { file: PathBuf, key: &'static str },
+    #[error("failed to {purpose}: {cause}")]
+    Api { purpose: String, cause: String },
     #[error("failed to run {program}: {source}")]
     Run {
         program: String,
         #[source]
         source: io::Error,
     },
-    #[error("{what} failed ({status}): fix the cause shown above, then run `make up` again to continue")]
+    #[error("{what} failed ({status}): fix the cause shown above, then run the same command again")]
     Step { what: String, status: String },
     #[error("{what}: found {found}, expected {expected}")]
     Unexpected { what: String, found: String, expected: String },
-    #[error("failed to read {}: {source}", path.display())]
-    Read {
+    #[error("failed to {operation} {}: {source}", path.display())]
+    File {
+        operation: &'static str,
         path: PathBuf,
         #[source]
         source: io::Error,
     },
+    #[error("Seedbed does not support {0}: its guest images and machines need an x86-64 processor")]
+    Architecture(&'static str),
     #[error(
-        "{object} is stalled: {reason}: {message}\nFix the object (kubectl --context seed edit {object}), or fix the cause and run `make up` again"
+        "{object} is stalled: {reason}: {message}\nFix the object (kubectl --context seed edit {object}), or fix the cause and run the same command again"
     )]
     Stalled { object: String, reason: String, message: String },
     #[error("ClusterUpgrade {upgrade} was not approved: {reason}")]
@@ -42,6 +40,39 @@ pub(crate) enum Error {
         "node {node} is {state}: start it first with `kubectl seedbed node start {name} --namespace {namespace}`"
     )]
     NodeIsDown { node: String, name: String, namespace: String, state: String },
-    #[error("the cluster was not ready within {minutes} min:\n{last}\nRun `make up` again to continue waiting, or see the operator's log {}", log.display())]
+    #[error("the cluster was not ready within {minutes} min:\n{last}\nRun the same command again to continue waiting, or see the operator's log {}", log.display())]
     NotReady { minutes: u64, last: String, log: PathBuf },
+}
+
+impl Error {
+    pub(crate) fn unexpected(
+        what: impl Into<String>,
+        found: impl Into<String>,
+        expected: impl Into<String>,
+    ) -> Self {
+        Self::Unexpected { what: what.into(), found: found.into(), expected: expected.into() }
+    }
+
+    /// Returns a function that adds operation and path to an I/O error, for `map_err`.
+    pub(crate) fn file(operation: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
+        let path = path.into();
+        move |source| Self::File { operation, path, source }
+    }
+
+    /// Returns a function that adds the program to the error of its start, for `map_err`.
+    pub(crate) fn run(program: &str) -> impl FnOnce(io::Error) -> Self {
+        let program = program.to_owned();
+        move |source| Self::Run { program, source }
+    }
+
+    /// Returns the error of a client with its innermost cause, such as a refused connection.
+    pub(crate) fn api(purpose: impl Into<String>, error: &(dyn std::error::Error + 'static)) -> Self {
+        let cause = match error.downcast_ref() {
+            Some(kube::Error::Api(status)) => status.message.clone(),
+            _ => {
+                std::iter::successors(Some(error), |error| error.source()).last().unwrap_or(error).to_string()
+            }
+        };
+        Self::Api { purpose: purpose.into(), cause }
+    }
 }

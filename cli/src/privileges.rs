@@ -1,13 +1,14 @@
-//! Runs the command as root, and builds as the invoking user.
+//! Asks for root once, for the commands that change this machine, and remembers who the user is.
 //!
-//! Namespaces, libvirt and bridges need root. Builds do not, and must not create files of root in the user's
+//! Namespaces, libvirt and bridges need root. Compilers do not, and must not create files of root in the user's
 //! directories.
 
 use std::{
     env,
     ffi::OsString,
     os::unix::process::CommandExt,
-    process::{Command, Stdio},
+    path::{Path, PathBuf},
+    process::Command,
 };
 
 use nix::unistd::geteuid;
@@ -17,43 +18,34 @@ use crate::error::Error;
 /// The environment variable with the user's `PATH`. sudo replaces `PATH`, but Rust and Go may be in the
 /// user's home directory.
 const USER_PATH_VARIABLE: &str = "SEEDBED_USER_PATH";
-/// Environment variables that sudo passes on.
-const PRESERVED_VARIABLES: [&str; 35] = [
+/// Environment variables that sudo passes on, besides those that start with `SEEDBED_`.
+const PRESERVED_VARIABLES: [&str; 26] = [
     "CARGO_HOME",
     "CARGO_TARGET_DIR",
-    "CONTAINER_HOST",
+    "CURL_CA_BUNDLE",
     "DOCKER_CONFIG",
-    "DOCKER_CONTEXT",
-    "DOCKER_HOST",
     "GOCACHE",
     "GOFLAGS",
     "GOMODCACHE",
     "GOPATH",
     "GOPROXY",
     "GOSUMDB",
+    "GOTOOLCHAIN",
     "HOME",
     "HTTPS_PROXY",
     "HTTP_PROXY",
     "KUBECONFIG",
     "NO_PROXY",
     "RUSTUP_HOME",
+    "RUSTUP_TOOLCHAIN",
     "RUST_LOG",
-    "SEEDBED_CACHE",
-    "SEEDBED_INSTANCE",
-    "SEEDBED_LIBVIRT",
-    "SEEDBED_MACHINES",
-    "SEEDBED_PRELOAD",
-    "SEEDBED_RELEASES",
-    "SEEDBED_STARTED",
-    "SEEDBED_STATE",
-    "SHELL",
+    "SSL_CERT_DIR",
     "SSL_CERT_FILE",
     "XDG_CACHE_HOME",
     "XDG_RUNTIME_DIR",
     "http_proxy",
     "https_proxy",
     "no_proxy",
-    USER_PATH_VARIABLE,
 ];
 
 /// Replaces this process with the same command under sudo, unless it already runs as root.
@@ -61,18 +53,16 @@ pub(crate) fn become_root() -> Result<(), Error> {
     if geteuid().is_root() {
         return Ok(());
     }
-    let failed = |source| Error::Run {
-        program: "sudo (this command needs root; run it as root if sudo is not installed)".to_owned(),
-        source,
-    };
-    let program = env::current_exe().map_err(failed)?;
+    let program = env::current_exe().map_err(Error::file("read", "/proc/self/exe"))?;
+    let own = env::vars_os()
+        .filter_map(|(name, _)| name.into_string().ok())
+        .filter(|name| name.starts_with("SEEDBED_"));
+    let names: Vec<String> =
+        PRESERVED_VARIABLES.into_iter().chain([USER_PATH_VARIABLE]).map(str::to_owned).chain(own).collect();
     let mut command = Command::new("sudo");
-    command.arg(format!("--preserve-env={}", PRESERVED_VARIABLES.join(",")));
-    command.arg("--").arg(program).args(env::args_os().skip(1));
-    if let Some(path) = env::var_os("PATH") {
-        command.env(USER_PATH_VARIABLE, path);
-    }
-    Err(failed(command.exec()))
+    command.arg(format!("--preserve-env={}", names.join(",")));
+    command.arg("--").arg(program).args(env::args_os().skip(1)).env(USER_PATH_VARIABLE, user_path());
+    Err(Error::run("sudo (this command needs root; run it as root if sudo is not installed)")(command.exec()))
 }
 
 /// Returns the `PATH` of the user who started this program.
@@ -80,21 +70,24 @@ pub(crate) fn user_path() -> OsString {
     env::var_os(USER_PATH_VARIABLE).or_else(|| env::var_os("PATH")).unwrap_or_default()
 }
 
+/// Returns the path of a program that the user's shell finds.
+pub(crate) fn find_on_path(program: &str) -> Option<PathBuf> {
+    env::split_paths(&user_path()).map(|dir| dir.join(program)).find(|path| path.is_file())
+}
+
+/// Returns the IDs of the user and group for whom this program has become root. A user who ran sudo expects that everything runs as root.
+pub(crate) fn invoking_user() -> Option<(u32, u32)> {
+    let id = |name| env::var(name).ok()?.parse().ok();
+    env::var_os(USER_PATH_VARIABLE).filter(|_| geteuid().is_root()).and(id("SUDO_UID").zip(id("SUDO_GID")))
+}
+
 /// Returns a command that runs as the user who started this program.
-pub(crate) fn as_invoking_user(program: &str) -> Command {
-    // Without the variable, the user ran sudo, and expects that everything runs as root.
-    let mut command = match (env::var_os(USER_PATH_VARIABLE), env::var("SUDO_UID"), env::var("SUDO_GID")) {
-        (Some(path), Ok(user), Ok(group)) => {
-            // `CommandExt::uid` would drop the user's other groups, such as `docker`.
-            let mut command = Command::new("/usr/bin/setpriv");
-            command
-                .args(["--reuid", &user, "--regid", &group, "--init-groups", "--", program])
-                .env("PATH", path);
-            command
-        }
-        _ => Command::new(program),
-    };
-    command.stdin(Stdio::null());
+pub(crate) fn as_invoking_user(program: &Path) -> Command {
+    let Some((user, group)) = invoking_user() else { return Command::new(program) };
+    // `CommandExt::uid` would drop the user's other groups.
+    let mut command = Command::new("/usr/bin/setpriv");
+    command.args([format!("--reuid={user}"), format!("--regid={group}")]).args(["--init-groups", "--"]);
+    command.arg(program).env("PATH", user_path());
     command
 }
 

@@ -5,7 +5,7 @@ use std::{
     process::Command,
 };
 
-use crate::{command, error::Result, files, instance::Instance};
+use crate::{command, error::Result, files, instance::Instance, programs::PLUGIN};
 
 /// Exists if systemd runs this machine; see `sd_booted(3)`.
 const BOOTED_MARKER: &str = "/run/systemd/system";
@@ -58,8 +58,10 @@ fn service(instance: &Instance) -> (String, PathBuf) {
 
 /// Returns the content of the service's file.
 fn unit(instance: &Instance) -> String {
-    let program = instance.bin_dir().join("kubectl-seedbed");
-    let root = instance.root().display();
+    let program = quoted(&instance.bin_dir().join(PLUGIN).to_string_lossy()).replace('$', "$$");
+    let root = instance.root().to_string_lossy();
+    let (state, root) = (quoted(&format!("SEEDBED_STATE={root}")), quoted(&root));
+    // SELinux lets systemd run no program below /var/lib, but it lets env do so.
     // The service is active as long as its processes run: systemd would stop them when `start` exits.
     format!(
         "[Unit]
@@ -71,13 +73,32 @@ RequiresMountsFor={root}
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-Environment=SEEDBED_STATE={root}
-ExecStart={program} --instance {instance} start
+Environment={state}
+ExecStart=/usr/bin/env {program} --instance {instance} start
 TimeoutStartSec=10min
 
 [Install]
 WantedBy=multi-user.target
-",
-        program = program.display(),
+"
     )
+}
+
+/// Returns the text as one word of a setting, without specifiers; see `systemd.syntax(7)`.
+fn quoted(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n").replace('%', "%%"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directory_stays_one_word() {
+        let unit = unit(&Instance::with_root(Path::new("/srv/my \"100%\" $HOME"), "t").unwrap());
+        assert!(unit.contains(r#"Environment="SEEDBED_STATE=/srv/my \"100%%\" $HOME""#), "{unit}");
+        assert!(
+            unit.contains(r#"env "/srv/my \"100%%\" $$HOME/t/bin/kubectl-seedbed" --instance t start"#),
+            "{unit}"
+        );
+    }
 }

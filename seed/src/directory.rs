@@ -31,7 +31,7 @@ impl Instance {
         Err(Error::unexpected(
             dir.display().to_string(),
             "a directory that Seedbed did not create, and left it alone",
-            "an instance or nothing: choose another INSTANCE or SEEDBED_STATE",
+            "an instance or nothing: choose another instance or SEEDBED_STATE",
         ))
     }
 

@@ -3,18 +3,19 @@
 //! The DNS server of each cluster's network knows these names. A server of the instance forwards requests to the right one,
 //! and all others to the machine's name servers. [`HOOK`] tells it which networks exist.
 
-use std::{collections::BTreeMap, net::IpAddr, path::Path, process::Command};
-
-use serde_json::Value;
+use std::{collections::BTreeMap, fs, path::Path, process::Command};
 
 use crate::{
     command,
     error::Result,
-    instance::{Instance, LibvirtMode, Settings},
-    kubectl::Kubectl,
-    outbound,
+    host,
+    instance::{Instance, Settings},
+    outbound, programs,
     supervisor::{Unit, revision_of},
 };
+
+/// The name of the unit that runs `kubectl seedbed publish-names`.
+pub(crate) const PUBLISHER_UNIT: &str = "names";
 
 /// The name of the unit, pid file and log.
 const UNIT: &str = "dns";
@@ -30,7 +31,7 @@ pub(crate) const NAMES_DIR: &str = "/run/seedbed-names";
 
 /// Returns the unit of the instance's DNS server.
 pub(crate) fn unit(settings: &Settings) -> Result<Unit> {
-    let program = "/usr/sbin/dnsmasq";
+    let program = host::require("dnsmasq")?;
     // Names of clusters that do not exist are unknown. The machine's name servers could ask this one again.
     let zones = ZONES.map(|zone| format!("--local=/{zone}/"));
     let arguments = [
@@ -53,11 +54,11 @@ pub(crate) fn unit(settings: &Settings) -> Result<Unit> {
     Ok(Unit {
         name: UNIT.to_owned(),
         order: 6,
-        program: program.to_owned(),
+        program: program.display().to_string(),
         arguments: arguments.into_iter().chain(zones).collect(),
         environment: BTreeMap::new(),
         in_namespace: true,
-        revision: revision_of(&[Path::new(program)])?,
+        revision: revision_of(&[&program])?,
         stop_timeout_seconds: 5,
     })
 }
@@ -82,37 +83,46 @@ pub(crate) fn zones() -> Vec<String> {
     ZONES.map(str::to_owned).to_vec()
 }
 
-/// With the machine's libvirt, makes systemd-resolved ask the networks of the clusters that exist now. In other modes, this
-/// is not necessary.
-pub fn publish_clusters(instance: &Instance, settings: &Settings) -> Result<()> {
-    if settings.mode != LibvirtMode::System {
-        return Ok(());
-    }
-    for cluster in Kubectl::new(instance, settings).clusters("read the clusters' networks")? {
-        let network = &cluster["status"]["network"];
-        let domains = ["dnsDomain", "ingressDomain"].iter().filter_map(|field| network[field].as_str());
-        let domains: Vec<String> =
-            domains.chain(api_server_name(&cluster["status"])).map(str::to_owned).collect();
-        if let Some((interface, address)) = gateway(network)? {
-            route_names(&interface, &address, &domains);
-        }
-    }
-    Ok(())
+/// Returns the unit that follows the clusters and makes their names resolve on this machine.
+pub(crate) fn publisher_unit(instance: &Instance) -> Result<Unit> {
+    let program = instance.programs_dir().join(programs::PLUGIN);
+    Ok(Unit {
+        name: PUBLISHER_UNIT.to_owned(),
+        order: 50,
+        program: program.display().to_string(),
+        arguments: ["--instance", instance.name(), "publish-names"].map(str::to_owned).to_vec(),
+        environment: [("SEEDBED_STATE".to_owned(), instance.root().display().to_string())].into(),
+        in_namespace: false,
+        revision: format!("{} {:?}", revision_of(&[&program])?, instance.hosts_file()),
+        stop_timeout_seconds: 5,
+    })
 }
 
-/// Returns the DNS name of a cluster's API server; `None` if clients use its address.
-fn api_server_name(status: &Value) -> Option<&str> {
-    let (host, _) = status["controlPlaneEndpoint"].as_str()?.rsplit_once(':')?;
-    host.parse::<IpAddr>().is_err().then_some(host)
+/// Returns true if the programs of this machine look names up through systemd-resolved.
+pub fn uses_resolved() -> bool {
+    let read = |path| fs::read_to_string(path).unwrap_or_default();
+    Path::new("/run/systemd/resolve/io.systemd.Resolve").exists()
+        && asks_resolved(&read("/etc/resolv.conf"), &read("/etc/nsswitch.conf"))
 }
 
-/// Returns the interface and the address of this machine in a cluster's network; `None` if the network does not exist here.
-fn gateway(network: &Value) -> Result<Option<(String, String)>> {
-    let Some(cidr) = network["nodeCIDR"].as_str() else { return Ok(None) };
+fn asks_resolved(resolv_conf: &str, nsswitch_conf: &str) -> bool {
+    let has = |text: &str, key: &str, value: &str| {
+        text.lines().any(|line| line.starts_with(key) && line.split_whitespace().any(|word| word == value))
+    };
+    has(resolv_conf, "nameserver", "127.0.0.53") || has(nsswitch_conf, "hosts:", "resolve")
+}
+
+/// Makes systemd-resolved ask the DNS server of a network in the machine's own libvirt for these domains.
+pub fn route_to_network(cidr: &str, domains: &[String]) -> Result<()> {
     let mut list = Command::new("ip");
     list.args(["-oneline", "-4", "address", "show", "to", cidr]);
-    let text = command::run("find the interface of a cluster's network", &mut list)?;
-    Ok(parse_address(&text))
+    // Without an address, the network is on another host.
+    if let Some((interface, address)) =
+        parse_address(&command::run("find the interface of a cluster's network", &mut list)?)
+    {
+        route_names(&interface, &address, domains);
+    }
+    Ok(())
 }
 
 /// Returns the interface and the address in the first line of `ip -oneline address`.
@@ -128,12 +138,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn api_servers_can_have_a_name() {
-        let name = |endpoint: &str| {
-            api_server_name(&serde_json::json!({"controlPlaneEndpoint": endpoint})).map(str::to_owned)
-        };
-        assert_eq!(name("api.example.com:6443").as_deref(), Some("api.example.com"));
-        assert_eq!(name("10.64.0.2:6443"), None);
+    fn resolved_counts_only_if_programs_ask_it() {
+        assert!(asks_resolved("nameserver 127.0.0.53\n", "hosts: files dns\n"));
+        assert!(asks_resolved("nameserver 192.0.2.1\n", "hosts: files resolve [!UNAVAIL=return] dns\n"));
+        assert!(!asks_resolved("# nameserver 127.0.0.53\nnameserver 192.0.2.1\n", "hosts: files dns\n"));
     }
 
     #[test]

@@ -13,6 +13,7 @@ use crate::{
     boot, cgroups,
     control_plane::READY_TIMEOUT,
     error::{Error, Result},
+    firewall, hosts_file,
     instance::{Instance, LibvirtMode, Settings},
     kubectl::{CLUSTERS, Kubectl, qualified_name},
     libvirt_cleanup,
@@ -93,6 +94,7 @@ impl Instance {
             let what = "this machine no longer trusts the certificate authority of the instance";
             progress.finish("trust", &Outcome::Changed(what.to_owned()));
         }
+        hosts_file::select(self, None)?;
         match settings.mode {
             LibvirtMode::Namespace => {
                 let existed = self.remove_namespaces(settings)?;
@@ -100,6 +102,7 @@ impl Instance {
                 progress.finish("namespaces", &Outcome::new(existed, what));
             }
             LibvirtMode::System => {
+                firewall::forget_registry(settings)?;
                 registry::remove_address(self, settings)?;
                 let removed = libvirt_cleanup::remove(self, settings)?;
                 let what = if removed.is_empty() {
@@ -188,7 +191,7 @@ fn delete_clusters(
         let state = state.join("; ");
         if Instant::now() > deadline {
             return Err(Error::TimedOut {
-                what: "the clusters were not deleted (`make down FORCE=1` removes the instance anyway)"
+                what: "the clusters were not deleted (`kubectl seedbed down --force` removes the instance anyway)"
                     .to_owned(),
                 timeout,
                 found: state,
@@ -213,7 +216,7 @@ fn list_clusters(instance: &Instance, kubectl: &Kubectl) -> Result<Vec<Value>> {
         };
         if Instant::now() > deadline {
             return Err(Error::TimedOut {
-                what: "the seed did not list its clusters (`make down FORCE=1` removes the instance anyway)"
+                what: "the seed did not list its clusters (`kubectl seedbed down --force` removes the instance anyway)"
                     .to_owned(),
                 timeout: READY_TIMEOUT,
                 found,
@@ -231,10 +234,14 @@ fn cluster_names(clusters: &[Value]) -> Vec<String> {
 /// Returns the reason and message of a cluster that is being deleted.
 fn deletion_status(cluster: &Value) -> String {
     let conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
-    let ready = conditions.into_iter().find(|condition| condition["type"] == "Ready");
+    let ready = conditions
+        .into_iter()
+        .find(|condition| condition["type"] == "Ready" && condition["status"] != "True");
     let text = |key: &str| ready.and_then(|ready| ready[key].as_str()).unwrap_or_default().to_owned();
     match (text("reason"), text("message")) {
-        (reason, _) if reason.is_empty() => format!("{} has no status yet", qualified_name(cluster)),
+        (reason, _) if reason.is_empty() => {
+            format!("{} is waiting for the operator", qualified_name(cluster))
+        }
         (reason, message) => format!("{} {reason}: {message}", qualified_name(cluster)),
     }
 }
@@ -267,13 +274,13 @@ mod tests {
     fn down_keeps_machines_without_cluster() {
         let root = temp_dir("down-retained");
         let instance = Instance::with_root(&root, "t").unwrap();
-        instance.load_or_create_settings(Some(LibvirtMode::Namespace), || panic!("not detected")).unwrap();
+        instance.load_or_create_settings(Some(LibvirtMode::Namespace)).unwrap();
         // After a reboot, no process of the instance runs.
         let machine = instance.path("libvirt/etc/lxc/default.kept-cp-0.xml");
         fs::create_dir_all(machine.parent().unwrap()).unwrap();
         fs::write(&machine, "<domain type='lxc'/>").unwrap();
         let error = instance.down(DownOptions::default(), &mut NoProgress).unwrap_err().to_string();
-        assert!(error.contains("default.kept-cp-0") && error.contains("FORCE=1"), "{error}");
+        assert!(error.contains("default.kept-cp-0") && error.contains("--force"), "{error}");
         assert!(machine.exists());
     }
 

@@ -19,7 +19,7 @@ pub enum Error {
         source: io::Error,
     },
     /// A program could not be started.
-    #[error("failed to start {program}: {source}; run hack/install to install missing programs")]
+    #[error("failed to start {program}: {source}; `kubectl seedbed doctor` names missing programs")]
     Start {
         /// The program.
         program: String,

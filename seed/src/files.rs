@@ -1,12 +1,14 @@
 //! Reads files, and writes them atomically: an interrupted write leaves the old content.
 
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{self, File, OpenOptions, Permissions},
     io::{self, Write},
-    os::unix::fs::{MetadataExt, OpenOptionsExt, chown, symlink},
+    os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown, lchown, symlink},
     path::Path,
 };
 
+use nix::unistd::geteuid;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::error::{Error, Result};
@@ -23,19 +25,58 @@ pub(crate) fn write(path: &Path, content: &[u8], mode: u32) -> Result<bool> {
     if fs::read(path).is_ok_and(|existing| existing == content) {
         return Ok(false);
     }
+    replace(path, mode, |file| file.write_all(content))?;
+    Ok(true)
+}
+
+/// Like [`write`], but the file belongs to the owner of its directory. Root writes some files for the user.
+pub(crate) fn write_for_owner(path: &Path, content: &[u8], mode: u32) -> Result<bool> {
+    let changed = write(path, content, mode)?;
+    if geteuid().is_root() {
+        let dir = path.parent().unwrap_or(path);
+        let owner = fs::metadata(dir).map_err(Error::file("inspect", dir))?;
+        lchown(path, Some(owner.uid()), Some(owner.gid()))
+            .map_err(Error::file("change the owner of", path))?;
+    }
+    Ok(changed)
+}
+
+/// Copies a file with its time of modification, unless `to` is such a copy.
+pub(crate) fn copy(from: &Path, to: &Path, mode: u32) -> Result<()> {
+    if is_copy(from, to) {
+        return Ok(());
+    }
+    let mut source = File::open(from).map_err(Error::file("read", from))?;
+    replace(to, mode, |file| {
+        io::copy(&mut source, file)?;
+        file.set_modified(source.metadata()?.modified()?)
+    })
+}
+
+/// Returns true if both files exist, with the same size and time of modification.
+pub(crate) fn is_copy(from: &Path, to: &Path) -> bool {
+    let version =
+        |path| fs::metadata(path).ok().map(|found| (found.len(), found.mtime(), found.mtime_nsec()));
+    version(from).is_some_and(|source| Some(source) == version(to))
+}
+
+fn replace(path: &Path, mode: u32, fill: impl FnOnce(&mut File) -> io::Result<()>) -> Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(format!(".new.{}", std::process::id()));
     let temporary = Path::new(&temporary);
-    let result = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(mode)
-        .open(temporary)
-        .and_then(|mut file| file.write_all(content).and_then(|()| file.sync_all()));
-    result.map_err(Error::file("write", temporary))?;
-    fs::rename(temporary, path).map_err(Error::file("replace", path))?;
-    Ok(true)
+    remove(temporary)?;
+    let result =
+        OpenOptions::new().write(true).create_new(true).mode(mode).open(temporary).and_then(|mut file| {
+            // Commands without root read these files, whatever the umask is.
+            file.set_permissions(Permissions::from_mode(mode))?;
+            fill(&mut file)?;
+            file.sync_all()
+        });
+    if let Err(error) = result {
+        remove(temporary)?;
+        return Err(Error::file("write", path)(error));
+    }
+    fs::rename(temporary, path).map_err(Error::file("replace", path))
 }
 
 pub(crate) fn write_json<T: Serialize>(path: &Path, value: &T) -> Result<bool> {
@@ -91,6 +132,12 @@ pub(crate) fn is_at(file: &File, path: &Path) -> bool {
         (Ok(open), Ok(named)) => identity(open) == identity(named),
         _ => false,
     }
+}
+
+/// Returns the path as a part of a URL.
+pub(crate) fn percent_encoded(path: &Path) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_');
+    percent_encode(path.as_os_str().as_encoded_bytes(), ESCAPED).to_string()
 }
 
 fn invalid_json(path: &Path, error: &serde_json::Error) -> Error {

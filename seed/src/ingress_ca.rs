@@ -6,19 +6,12 @@ use std::{
     process::Command,
 };
 
-use base64::{Engine, engine::general_purpose::STANDARD};
-
 use crate::{
     command,
     error::{Error, Result},
     files,
-    instance::{Instance, Settings},
-    kubectl::Kubectl,
-    manifests::SYSTEM_NAMESPACE,
+    instance::Instance,
 };
-
-/// The Secret that the operator creates for the first cluster with add-ons.
-const SECRET: &str = "seedbed-ingress-ca";
 
 /// Files with the certificates that a system trusts: of Debian and Arch, Fedora, openSUSE.
 const SYSTEM_BUNDLES: [&str; 3] =
@@ -34,37 +27,18 @@ impl Instance {
         self.path("trusted-ca")
     }
 
-    /// Returns the certificate in PEM format, or `None` if no cluster has an ingress yet.
-    pub fn ingress_ca(&self, settings: &Settings) -> Result<Option<String>> {
-        let purpose = "read the certificate authority for ingresses";
-        let arguments = ["get", "secret", SECRET, "--namespace", SYSTEM_NAMESPACE, "--ignore-not-found"];
-        let output = ["-o", r"jsonpath={.data.tls\.crt}"];
-        let encoded = Kubectl::new(self, settings).run(purpose, &[&arguments[..], &output].concat())?;
-        let pem = STANDARD.decode(encoded).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-        Ok(pem.filter(|pem| !pem.is_empty()))
-    }
-
-    /// Returns environment variables with which programs trust [`Self::ingress_ca`] in addition to what the system trusts.
-    /// They are empty as long as there is no such authority.
-    pub fn ca_environment(&self, settings: &Settings) -> Result<Vec<(&'static str, PathBuf)>> {
-        let Some(certificate) = self.ingress_ca(settings)? else { return Ok(Vec::new()) };
-        let bundle = self.path("ca-certificates.pem");
+    /// Returns environment variables with which programs trust the authority's certificate in addition to what the system trusts.
+    pub fn ca_environment(&self, certificate: &str) -> Result<Vec<(&'static str, PathBuf)>> {
+        let bundle = self.user_dir().join("ca-certificates.pem");
         let users = env::var_os(BUNDLE_VARIABLES[0]).map(PathBuf::from).filter(|path| *path != bundle);
         let mut candidates = users.into_iter().chain(SYSTEM_BUNDLES.map(PathBuf::from));
         let trusted = candidates.find_map(|path| fs::read_to_string(path).ok()).unwrap_or_default();
-        files::write(&bundle, format!("{trusted}\n{certificate}").as_bytes(), files::PUBLIC)?;
+        files::write_for_owner(&bundle, format!("{trusted}\n{certificate}").as_bytes(), files::PUBLIC)?;
         Ok(BUNDLE_VARIABLES.map(|name| (name, bundle.clone())).to_vec())
     }
 
-    /// Makes this machine and its browsers trust the authority. Returns false if they do already. Fails if there is none.
-    pub fn trust_ingress_ca(&self, settings: &Settings) -> Result<bool> {
-        let Some(certificate) = self.ingress_ca(settings)? else {
-            return Err(Error::unexpected(
-                format!("the instance {self}"),
-                "no certificate authority for ingresses",
-                "one: add `- name: traefik` to spec.addons of a DevCluster",
-            ));
-        };
+    /// Makes this machine and its browsers trust the authority. Returns false if they do already.
+    pub fn trust_ingress_ca(&self, certificate: &str) -> Result<bool> {
         let dir = self.trusted_dir();
         let file = dir.join("rootCA.pem");
         if fs::read_to_string(&file).is_ok_and(|trusted| trusted == certificate) {
@@ -103,7 +77,7 @@ fn mkcert(dir: &Path, action: &str) -> Result<()> {
         Err(Error::Start { .. }) => Err(Error::unexpected(
             "mkcert",
             "no such program",
-            "mkcert and certutil: `apt-get install mkcert libnss3-tools`, or see https://github.com/FiloSottile/mkcert",
+            "the packages mkcert and, for browsers, libnss3-tools or nss-tools; see https://github.com/FiloSottile/mkcert",
         )),
         result => result.map(drop),
     }

@@ -30,13 +30,14 @@ const SETTINGS_FILE: &str = "instance.json";
 const SAMPLE_PENDING_FILE: &str = "sample-pending";
 
 /// The libvirt that an instance uses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LibvirtMode {
     /// The libvirt of this machine. Seed and operator listen on the machine's loopback interface.
     System,
     /// A libvirtd of the instance. It runs in a network namespace and a mount namespace, together with seed
-    /// and operator.
+    /// and operator, and is therefore independent of the machine's firewall, Docker and security modules.
+    #[default]
     Namespace,
     /// No libvirt: hosts are simulated. Seed, simulator and operator listen on the machine's loopback
     /// interface.
@@ -222,7 +223,7 @@ impl Instance {
     }
 
     /// Returns the directory that belongs to the user who started the instance.
-    pub(crate) fn user_dir(&self) -> PathBuf {
+    pub fn user_dir(&self) -> PathBuf {
         self.path("user")
     }
 
@@ -231,9 +232,19 @@ impl Instance {
         self.user_dir().join("kubeconfig")
     }
 
-    /// Returns the path of the same kubeconfig for commands that run as root. It has its own current context.
-    pub fn internal_kubeconfig(&self) -> PathBuf {
-        self.path("kubeconfig.inside")
+    /// Returns the directory with the instance's copies of the programs that it runs.
+    pub fn programs_dir(&self) -> PathBuf {
+        self.path("programs")
+    }
+
+    /// Returns the directory with the instance's copy of the samples, charts and image recipes.
+    pub fn share_dir(&self) -> PathBuf {
+        self.path("share")
+    }
+
+    /// Returns the path of a socket through which the user's virsh reaches the instance's own libvirt.
+    pub(crate) fn libvirt_socket(&self) -> PathBuf {
+        self.path("libvirt.sock")
     }
 
     /// Returns the path of a kubeconfig that has only the seed's administrator.
@@ -305,24 +316,20 @@ impl Instance {
             Error::unexpected(
                 format!("the instance {self}"),
                 format!("no settings in {}", self.dir().display()),
-                "an existing instance: run `make up`",
+                "an existing instance: run `kubectl seedbed up`",
             )
         })
     }
 
     /// Reads the settings, or creates them if the instance is new.
-    pub(crate) fn load_or_create_settings(
-        &self,
-        requested: Option<LibvirtMode>,
-        detect: impl FnOnce() -> Result<LibvirtMode>,
-    ) -> Result<Settings> {
+    pub(crate) fn load_or_create_settings(&self, requested: Option<LibvirtMode>) -> Result<Settings> {
         if let Some(settings) = self.settings()? {
             return match requested {
                 Some(mode) if mode != settings.mode => Err(Error::unexpected(
                     format!("the instance {self}"),
                     format!("libvirt mode `{}`", settings.mode),
                     format!(
-                        "`{mode}`, as requested by LIBVIRT: run `make down` first, or use another INSTANCE"
+                        "`{mode}`, as requested: run `kubectl seedbed down` first, or use another instance"
                     ),
                 )),
                 _ => Ok(settings),
@@ -330,7 +337,7 @@ impl Instance {
         }
         files::create_dir(&self.dir())?;
         let settings = Settings {
-            mode: requested.map_or_else(detect, Ok)?,
+            mode: requested.unwrap_or_default(),
             slot: SlotRegistry::open(&self.root)?.allocate(&self.name)?,
             machines: None,
         };
@@ -351,7 +358,7 @@ impl Instance {
                 format!("the instance {self}"),
                 format!("{}", existing.type_),
                 format!(
-                    "{requested}, as requested by MACHINES: run `make down` first, or use another INSTANCE"
+                    "{requested}, as requested: run `kubectl seedbed down` first, or use another instance"
                 ),
             )),
             (Some(_), _) => Ok(settings),
@@ -426,7 +433,7 @@ mod tests {
         let root = temp_dir("of-kubeconfig");
         let instance = Instance::with_root(&root, "a").unwrap();
         assert_eq!(Instance::of_kubeconfig(&instance.kubeconfig()), None, "the instance does not exist");
-        instance.load_or_create_settings(None, || Ok(LibvirtMode::Namespace)).unwrap();
+        instance.load_or_create_settings(None).unwrap();
         let former = instance.path("kubeconfig");
         files::link(&instance.kubeconfig(), &former).unwrap();
         assert_eq!(Instance::of_kubeconfig(&instance.kubeconfig()), Some(instance.clone()));
@@ -440,20 +447,18 @@ mod tests {
         let root = temp_dir("decide");
         let instance = Instance::with_root(&root, "a").unwrap();
         assert!(instance.existing_settings().is_err());
-        let first = instance.load_or_create_settings(None, || Ok(LibvirtMode::Namespace)).unwrap();
-        let again = instance.load_or_create_settings(None, || panic!("detected again")).unwrap();
+        let first = instance.load_or_create_settings(None).unwrap();
+        let again = instance.load_or_create_settings(None).unwrap();
         assert_eq!(first, again);
-        let error = instance
-            .load_or_create_settings(Some(LibvirtMode::System), || Ok(LibvirtMode::System))
-            .unwrap_err();
-        assert!(error.to_string().contains("make down"), "{error}");
+        let error = instance.load_or_create_settings(Some(LibvirtMode::System)).unwrap_err();
+        assert!(error.to_string().contains("seedbed down"), "{error}");
     }
 
     #[test]
     fn machine_type_does_not_change_after_creation() {
         let root = temp_dir("decide-machines");
         let instance = Instance::with_root(&root, "a").unwrap();
-        let settings = instance.load_or_create_settings(None, || Ok(LibvirtMode::Namespace)).unwrap();
+        let settings = instance.load_or_create_settings(None).unwrap();
         assert_eq!(settings.libvirt_uri(), "qemu:///system");
         let containers = || Ok(MachineChoice { type_: MachineType::Container, reason: "x".to_owned() });
         let decided = instance.load_or_choose_machines(settings, None, containers).unwrap();
@@ -464,7 +469,7 @@ mod tests {
         };
         assert!(again(None).is_ok() && again(Some(MachineType::Container)).is_ok());
         let error = again(Some(MachineType::Kvm)).unwrap_err().to_string();
-        assert!(error.contains("make down"), "{error}");
+        assert!(error.contains("seedbed down"), "{error}");
     }
 
     #[test]

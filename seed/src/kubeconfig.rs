@@ -1,8 +1,7 @@
-//! Writes the user's kubeconfigs, which have a context for the seed cluster and one for each child cluster.
+//! Writes the instance's kubeconfig, which has a context for the seed cluster and one for each child cluster. It belongs to the user.
 
 use std::{fs, io, path::Path};
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
 use crate::{
@@ -10,15 +9,31 @@ use crate::{
     error::{Error, Result},
     files,
     instance::{Instance, Settings},
-    kubectl::Kubectl,
 };
 
-/// A child cluster's kubeconfig from the Secret that the operator creates.
-#[derive(Clone, Debug)]
-pub struct ChildKubeconfig {
-    /// The name of the context: `<namespace>-<cluster>`.
+/// The parts of a kubeconfig for one cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterAccess {
+    /// The name of the context: `seed`, or `<namespace>-<cluster>`.
     pub context: String,
-    content: Value,
+    /// The field `cluster`, with the server's address.
+    pub cluster: Value,
+    /// The field `user`, with the credentials.
+    pub user: Value,
+}
+
+impl ClusterAccess {
+    /// Returns the first cluster and user of a kubeconfig, or `None` if the text has none.
+    pub fn parse(context: &str, kubeconfig: &str) -> Option<Self> {
+        // The parser's message could quote the text, which is secret.
+        let parsed: Value = serde_saphyr::from_str(kubeconfig).ok()?;
+        let (cluster, user) = (parsed.pointer("/clusters/0/cluster")?, parsed.pointer("/users/0/user")?);
+        (cluster.is_object() && user.is_object()).then(|| Self {
+            context: context.to_owned(),
+            cluster: cluster.clone(),
+            user: user.clone(),
+        })
+    }
 }
 
 /// Which context becomes the current one.
@@ -32,72 +47,63 @@ pub enum ContextSelection<'a> {
     SetIfNew(&'a str),
 }
 
-/// Updates both kubeconfigs with the clusters that exist now. Returns the names of the contexts.
-pub fn refresh(instance: &Instance, settings: &Settings, current: ContextSelection) -> Result<Vec<String>> {
-    let children = children(&Kubectl::new(instance, settings))?;
-    write(instance, settings, &children, current)
-}
-
-/// Returns the kubeconfigs of all child clusters that have one.
-fn children(kubectl: &Kubectl) -> Result<Vec<ChildKubeconfig>> {
-    let purpose = "read the clusters' kubeconfigs";
-    let mut children = Vec::new();
-    for cluster in kubectl.clusters(purpose)? {
-        let metadata = &cluster["metadata"];
-        let (Some(namespace), Some(name)) = (metadata["namespace"].as_str(), metadata["name"].as_str())
-        else {
-            continue;
-        };
-        let secret = format!("{name}-kubeconfig");
-        let arguments = ["get", "secret", &secret, "--namespace", namespace, "--ignore-not-found"];
-        let found = kubectl.run(purpose, &[&arguments[..], &["-o", "jsonpath={.data.value}"]].concat())?;
-        if !found.is_empty() {
-            children.push(child(namespace, name, &found)?);
-        }
+/// Gives the user the seed's context, and keeps those of child clusters. Needs root.
+pub(crate) fn write_seed(instance: &Instance, settings: &Settings) -> Result<()> {
+    files::create_dir(&instance.user_dir())?;
+    // To select a context, kubectl creates a lock file next to the kubeconfig.
+    files::chown_to_sudo_user(&instance.user_dir())?;
+    let seed = ClusterAccess::parse(SEED_CONTEXT, &credentials::admin_kubeconfig(instance, settings)?);
+    let existing = existing(&instance.kubeconfig())?;
+    let children = existing.iter().flat_map(accesses).filter(|access| access.context != SEED_CONTEXT);
+    write(
+        instance,
+        &seed.into_iter().chain(children).collect::<Vec<_>>(),
+        existing.as_ref(),
+        ContextSelection::Keep,
+    )?;
+    // Former paths, which shells and scripts may still use.
+    for name in ["kubeconfig", "kubeconfig.inside"] {
+        files::link(&instance.kubeconfig(), &instance.path(name))?;
     }
-    Ok(children)
+    Ok(())
 }
 
-fn child(namespace: &str, name: &str, encoded: &str) -> Result<ChildKubeconfig> {
-    let invalid = |found: String| {
-        let what = format!("the Secret {namespace}/{name}-kubeconfig, key `value`");
-        Error::unexpected(what, found, "a kubeconfig; delete the Secret, and the operator creates it again")
-    };
-    let text = STANDARD.decode(encoded).map_err(|error| invalid(error.to_string()))?;
-    let text = String::from_utf8(text).map_err(|error| invalid(error.to_string()))?;
-    // The parser's message could quote the text, which is secret.
-    let content = serde_saphyr::from_str(&text).map_err(|_| invalid("invalid YAML".to_owned()))?;
-    Ok(ChildKubeconfig { context: format!("{namespace}-{name}"), content })
+/// Returns the access to the seed, and the namespace that the user has selected for it.
+pub fn read_seed(instance: &Instance) -> Result<(ClusterAccess, Option<String>)> {
+    let path = instance.kubeconfig();
+    let found = existing(&path)?.unwrap_or_default();
+    let seed =
+        accesses(&found).into_iter().find(|access| access.context == SEED_CONTEXT).ok_or_else(|| {
+            Error::unexpected(
+                path.display().to_string(),
+                "no context seed",
+                "one: `kubectl seedbed up` writes it again",
+            )
+        })?;
+    let namespace = namespace_of(&found, &SEED_CONTEXT.into());
+    Ok((seed, namespace.and_then(|namespace| namespace.as_str().map(str::to_owned))))
+}
+
+/// Replaces the contexts of child clusters.
+pub fn write_children(
+    instance: &Instance,
+    children: &[ClusterAccess],
+    current: ContextSelection,
+) -> Result<()> {
+    let all = [&[read_seed(instance)?.0], children].concat();
+    write(instance, &all, existing(&instance.kubeconfig())?.as_ref(), current)
 }
 
 fn write(
     instance: &Instance,
-    settings: &Settings,
-    children: &[ChildKubeconfig],
+    all: &[ClusterAccess],
+    existing: Option<&Value>,
     current: ContextSelection,
-) -> Result<Vec<String>> {
-    let mut contexts = Vec::new();
-    files::create_dir(&instance.user_dir())?;
-    let seed = credentials::admin_kubeconfig(instance, settings)?;
-    for path in [instance.internal_kubeconfig(), instance.kubeconfig()] {
-        let seed = serde_saphyr::from_str(&seed).map_err(|error| invalid_yaml(&path, &error.to_string()))?;
-        let merged = merge(&seed, children, existing(&path)?.as_ref(), current);
-        let text =
-            serde_saphyr::to_string(&merged).map_err(|error| invalid_yaml(&path, &error.to_string()))?;
-        files::write(&path, text.as_bytes(), files::SECRET)?;
-        contexts = names(&merged["contexts"]);
-    }
-    // To select a context, kubectl creates a lock file next to the kubeconfig.
-    for path in [instance.user_dir(), instance.kubeconfig()] {
-        files::chown_to_sudo_user(&path)?;
-    }
-    // The former path, which shells and scripts may still use.
-    files::link(&instance.kubeconfig(), &instance.path("kubeconfig"))?;
-    Ok(contexts)
-}
-
-fn invalid_yaml(path: &Path, found: &str) -> Error {
-    Error::unexpected(path.display().to_string(), found, "YAML; remove the file and run the command again")
+) -> Result<()> {
+    let path = instance.kubeconfig();
+    let text = serde_saphyr::to_string(&merge(all, existing, current))
+        .map_err(|error| Error::unexpected(path.display().to_string(), error.to_string(), "YAML"))?;
+    files::write_for_owner(&path, text.as_bytes(), files::SECRET).map(drop)
 }
 
 /// Reads the existing kubeconfig. Returns `None` if it does not exist or is invalid, since it can be created
@@ -106,25 +112,41 @@ fn existing(path: &Path) -> Result<Option<Value>> {
     match fs::read_to_string(path) {
         Ok(text) => Ok(serde_saphyr::from_str(&text).ok()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(Error::unexpected(
+            path.display().to_string(),
+            "the kubeconfig of another user",
+            "yours: run this command with sudo, or take the instance over with `kubectl seedbed up`",
+        )),
         Err(error) => Err(Error::file("read", path)(error)),
     }
 }
 
+/// Returns the clusters that a kubeconfig has contexts for.
+fn accesses(kubeconfig: &Value) -> Vec<ClusterAccess> {
+    let access = |context: Value| {
+        let part = |list: &str, field: &str| {
+            let found =
+                items(&kubeconfig[list]).into_iter().find(|entry| entry["name"] == context["context"][field]);
+            found.map(|entry| entry[field].clone())
+        };
+        let name = context["name"].as_str()?.to_owned();
+        Some(ClusterAccess {
+            context: name,
+            cluster: part("clusters", "cluster")?,
+            user: part("users", "user")?,
+        })
+    };
+    items(&kubeconfig["contexts"]).into_iter().filter_map(access).collect()
+}
+
 /// Merges the kubeconfigs of all clusters. Keeps the context and the namespaces that the user selected.
-fn merge(
-    seed: &Value,
-    children: &[ChildKubeconfig],
-    existing: Option<&Value>,
-    current: ContextSelection,
-) -> Value {
-    let mut clusters = items(&seed["clusters"]);
-    let mut users = items(&seed["users"]);
-    let mut contexts = items(&seed["contexts"]);
-    for child in children {
-        let name = &child.context;
-        clusters.push(json!({"name": name, "cluster": child.content["clusters"][0]["cluster"]}));
-        users.push(json!({"name": name, "user": child.content["users"][0]["user"]}));
-        contexts.push(json!({"name": name, "context": {"cluster": name, "user": name}}));
+fn merge(all: &[ClusterAccess], existing: Option<&Value>, current: ContextSelection) -> Value {
+    let (mut clusters, mut users, mut contexts) = (Vec::new(), Vec::new(), Vec::new());
+    for ClusterAccess { context: name, cluster, user } in all {
+        let user_name = if name == SEED_CONTEXT { "seed-admin" } else { name };
+        clusters.push(json!({"name": name, "cluster": cluster}));
+        users.push(json!({"name": user_name, "user": user}));
+        contexts.push(json!({"name": name, "context": {"cluster": name, "user": user_name}}));
     }
     for context in &mut contexts {
         if let Some(namespace) = existing.and_then(|existing| namespace_of(existing, &context["name"])) {
@@ -173,22 +195,22 @@ mod tests {
     use super::*;
     use crate::{instance::LibvirtMode, testing::temp_dir};
 
-    fn seed() -> Value {
-        json!({
-            "clusters": [{"name": "seed", "cluster": {"server": "https://127.0.0.1:1"}}],
-            "users": [{"name": "seed-admin", "user": {}}],
-            "contexts": [{"name": "seed", "context": {"cluster": "seed", "user": "seed-admin"}}],
-        })
+    fn seed() -> ClusterAccess {
+        ClusterAccess {
+            context: "seed".to_owned(),
+            cluster: json!({"server": "https://127.0.0.1:1"}),
+            user: json!({}),
+        }
     }
 
-    fn demo() -> ChildKubeconfig {
+    fn demo() -> ClusterAccess {
         let text = "clusters: [{name: x, cluster: {server: 'https://10.64.0.2:6443'}}]\nusers: [{name: y, user: {token: t}}]";
-        child("default", "demo", &STANDARD.encode(text)).unwrap()
+        ClusterAccess::parse("default-demo", text).unwrap()
     }
 
     #[test]
     fn each_cluster_gets_a_context() {
-        let merged = merge(&seed(), &[demo()], None, ContextSelection::SetIfNew("default-demo"));
+        let merged = merge(&[seed(), demo()], None, ContextSelection::SetIfNew("default-demo"));
         assert_eq!(names(&merged["contexts"]), ["seed", "default-demo"]);
         assert_eq!(merged["current-context"], "default-demo");
         assert_eq!(merged["clusters"][1]["cluster"]["server"], "https://10.64.0.2:6443");
@@ -203,7 +225,10 @@ mod tests {
         let former = instance.path("kubeconfig");
         fs::write(&former, "").unwrap();
         let settings = Settings { mode: LibvirtMode::Namespace, slot: 0, machines: None };
-        assert_eq!(write(&instance, &settings, &[], ContextSelection::Keep).unwrap(), ["seed"]);
+        write_seed(&instance, &settings).unwrap();
+        write_children(&instance, &[demo()], ContextSelection::Keep).unwrap();
+        write_seed(&instance, &settings).unwrap();
+        assert_eq!(accesses(&existing(&former).unwrap().unwrap()), [read_seed(&instance).unwrap().0, demo()]);
         // The user owns the directory, so it must not contain files that root runs or reads.
         let found: Vec<_> = fs::read_dir(instance.user_dir()).unwrap().map(|e| e.unwrap().path()).collect();
         assert_eq!(found, [instance.kubeconfig()]);
@@ -212,24 +237,18 @@ mod tests {
 
     #[test]
     fn keeps_selected_context_while_it_exists() {
-        let mut existing = merge(&seed(), &[demo()], None, ContextSelection::SetIfNew("default-demo"));
+        let mut existing = merge(&[seed(), demo()], None, ContextSelection::SetIfNew("default-demo"));
         existing["contexts"][1]["context"]["namespace"] = json!("shop");
-        let merged = merge(&seed(), &[demo()], Some(&existing), ContextSelection::Keep);
+        let merged = merge(&[seed(), demo()], Some(&existing), ContextSelection::Keep);
         assert_eq!(merged["current-context"], "default-demo");
         assert_eq!(merged["contexts"][1]["context"]["namespace"], "shop");
         existing["current-context"] = json!("seed");
-        let again = merge(&seed(), &[demo()], Some(&existing), ContextSelection::SetIfNew("default-demo"));
+        let again = merge(&[seed(), demo()], Some(&existing), ContextSelection::SetIfNew("default-demo"));
         assert_eq!(again["current-context"], "seed", "selected by the user");
         existing["current-context"] = json!("default-demo");
-        let set = merge(&seed(), &[demo()], Some(&existing), ContextSelection::Set("default-demo"));
+        let set = merge(&[seed(), demo()], Some(&existing), ContextSelection::Set("default-demo"));
         assert_eq!(set["current-context"], "default-demo");
-        let without_child = merge(&seed(), &[], Some(&existing), ContextSelection::Keep);
+        let without_child = merge(&[seed()], Some(&existing), ContextSelection::Keep);
         assert_eq!(without_child["current-context"], "seed");
-    }
-
-    #[test]
-    fn error_names_invalid_secret_without_its_content() {
-        let error = child("default", "demo", &STANDARD.encode("{token: hunter2")).unwrap_err().to_string();
-        assert!(error.contains("default/demo-kubeconfig") && !error.contains("hunter2"), "{error}");
     }
 }

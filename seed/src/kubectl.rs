@@ -1,10 +1,8 @@
 //! Runs kubectl as the seed's administrator, inside the instance's namespaces if it has any.
+//!
+//! `up` and `down` use it, because they have to reach the seed also while nothing forwards its port to the machine.
 
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{collections::BTreeMap, path::PathBuf, process::Command};
 
 use serde_json::Value;
 
@@ -51,13 +49,6 @@ impl Kubectl {
         command::run(purpose, self.command().args(arguments))
     }
 
-    /// Runs kubectl in another context of the user's kubeconfig, and returns its output.
-    pub fn run_in(&self, context: &str, purpose: &str, arguments: &[&str]) -> Result<String> {
-        let mut command = self.command();
-        command.env("KUBECONFIG", self.instance.internal_kubeconfig()).arg("--context").arg(context);
-        command::run(purpose, command.args(arguments))
-    }
-
     /// Runs kubectl with `-o json` and returns its output.
     pub fn json(&self, purpose: &str, arguments: &[&str]) -> Result<Value> {
         let text = command::run(purpose, self.command().args(arguments).args(["-o", "json"]))?;
@@ -77,13 +68,6 @@ impl Kubectl {
             }
         }
         Ok(list?["items"].as_array().cloned().unwrap_or_default())
-    }
-
-    /// Returns those objects of a file that exist, as they are in the seed cluster.
-    pub fn find(&self, purpose: &str, file: &Path) -> Result<Vec<Value>> {
-        let mut command = self.command();
-        command.args(["get", "--ignore-not-found", "-o", "json", "-f"]).arg(file);
-        parse_objects(purpose, &command::run(purpose, &mut command)?)
     }
 
     /// Returns an object with the managers of its fields, or `None` if it does not exist.
@@ -107,11 +91,6 @@ impl Kubectl {
             .filter(|(name, version)| before.get(name) != Some(version))
             .map(|(name, _)| name)
             .collect())
-    }
-
-    /// Applies objects as a user's `kubectl apply` does, so that the user's next one can remove fields.
-    pub fn apply_as_user(&self, purpose: &str, manifest: &str) -> Result<()> {
-        command::run_with_input(purpose, self.command().args(["apply", "-f", "-"]), manifest).map(drop)
     }
 
     /// Runs a command on a manifest. Returns the names of the objects in its output, with a version that

@@ -75,6 +75,9 @@ fn boot_guest(release: &Path) -> Result<(bool, String)> {
     if !Path::new("/dev/kvm").exists() {
         return Ok((false, "this machine has no /dev/kvm".to_owned()));
     }
+    if crate::host::find("qemu-system-x86_64").is_none() {
+        return Ok((false, "QEMU is not installed".to_owned()));
+    }
     let (kernel, initrd) = (release.join("vmlinuz"), release.join("initrd"));
     for file in [&kernel, &initrd] {
         std::fs::metadata(file).map_err(Error::file("inspect", file))?;

@@ -26,6 +26,10 @@ mod down;
 mod error;
 mod field_owners;
 mod files;
+mod firewall;
+mod host;
+mod hosts_file;
+mod images;
 mod inbound;
 mod ingress_ca;
 mod instance;
@@ -46,6 +50,7 @@ mod programs;
 mod progress;
 mod registry;
 mod registry_cache;
+mod releases;
 mod retained;
 mod simulator;
 mod slots;
@@ -62,6 +67,7 @@ pub use self::{
     credentials::{OPERATOR_USER, SEED_CONTEXT},
     down::DownOptions,
     error::{Error, Result},
+    host::installed_registry,
     instance::{DEFAULT_NAME, DEFAULT_ROOT, Instance, LibvirtMode, Settings},
     kubectl::{Kubectl, Manifest},
     machines::{MachineChoice, MachineType},
@@ -69,6 +75,7 @@ pub use self::{
     process::ProcessId,
     progress::{NoProgress, Outcome, ProgressReporter},
     simulator::SIMULATOR_UNIT,
+    slots::address_ranges,
     supervisor::supervise,
     up::{LocalCluster, OPERATOR_UNIT, UpOptions},
 };

@@ -1,11 +1,10 @@
-//! Configures the instance's libvirtd, or uses the machine's, and creates a storage pool in it.
+//! Configures the instance's libvirt, or uses the machine's, and creates a storage pool in it.
 
 use std::{
     collections::BTreeMap,
     fs, io,
     os::unix::fs::PermissionsExt,
-    path::{Path, PathBuf},
-    process::Command,
+    path::PathBuf,
     thread,
     time::{Duration, Instant},
 };
@@ -13,16 +12,17 @@ use std::{
 use crate::{
     command, dns,
     error::{Error, Result},
-    files,
-    instance::{Instance, LibvirtMode, Settings},
+    files, host,
+    instance::{Instance, Settings},
+    machines::MachineType,
     supervisor::{Unit, revision_of},
 };
 
-/// The URI used to check whether the machine's libvirt answers.
-const URI: &str = "qemu:///system";
+/// The daemon that has all of libvirt's drivers.
+const MONOLITHIC_DAEMON: &str = "libvirtd";
 
-/// The name of libvirtd's unit, pid file and log.
-pub(crate) const UNIT: &str = "libvirtd";
+/// The daemons that replace it on some distributions, each with one driver; see <https://libvirt.org/daemons.html>.
+const MODULAR_DAEMONS: [&str; 4] = ["virtnetworkd", "virtstoraged", "virtqemud", "virtlxcd"];
 
 const READY_TIMEOUT: Duration = Duration::from_mins(1);
 
@@ -42,7 +42,7 @@ stdio_handler = \"file\"
 /// The configuration of libvirt's LXC driver in the instance's namespaces.
 const LXC_CONF: &str = "security_driver = \"none\"\n";
 
-/// The configuration of libvirtd: only root can connect, without further authentication.
+/// The configuration of libvirt's daemons: only root can connect, without further authentication.
 const LIBVIRTD_CONF: &str = "auth_unix_ro = \"none\"
 auth_unix_rw = \"none\"
 unix_sock_group = \"root\"
@@ -55,49 +55,66 @@ log_outputs = \"3:stderr\"
 /// The configuration of libvirt's network driver. [`dns::HOOK`] expects rules of iptables.
 const NETWORK_CONF: &str = "firewall_backend = \"iptables\"\n";
 
-/// Returns the mode to use by default: the machine's libvirt if it answers, else one for the instance.
-pub(crate) fn detect() -> Result<LibvirtMode> {
-    let sockets = ["/run/libvirt/libvirt-sock", "/run/libvirt/virtqemud-sock"];
-    if !sockets.iter().any(|socket| Path::new(socket).exists()) {
-        return Ok(LibvirtMode::Namespace);
-    }
-    let answers = command::succeeds(Command::new("virsh").args(["--connect", URI, "version"]))?;
-    Ok(if answers { LibvirtMode::System } else { LibvirtMode::Namespace })
+/// Returns true if the unit is one of libvirt's daemons.
+pub(crate) fn is_daemon(unit: &str) -> bool {
+    unit == MONOLITHIC_DAEMON || MODULAR_DAEMONS.contains(&unit)
 }
 
-/// Returns the unit of the instance's libvirtd.
-pub(crate) fn unit(instance: &Instance) -> Result<Unit> {
+/// Returns the daemon that runs machines of this URI in the instance, and its socket in the instance's mount namespace.
+pub(crate) fn machine_daemon(instance: &Instance, uri: &str) -> (&'static str, &'static str) {
+    if Unit::exists(instance, MONOLITHIC_DAEMON) {
+        (MONOLITHIC_DAEMON, "/run/libvirt/libvirt-sock")
+    } else if uri == MachineType::Container.uri() {
+        ("virtlxcd", "/run/libvirt/virtlxcd-sock")
+    } else {
+        ("virtqemud", "/run/libvirt/virtqemud-sock")
+    }
+}
+
+/// Returns the units of the instance's libvirt: libvirtd if the machine has it, and otherwise its modular daemons.
+pub(crate) fn units(instance: &Instance) -> Result<Vec<Unit>> {
+    units_of(instance, host::find)
+}
+
+fn units_of(instance: &Instance, find: impl Fn(&str) -> Option<PathBuf>) -> Result<Vec<Unit>> {
     let dir = instance.path("libvirt/etc");
-    files::create_dir(&dir)?;
-    let qemu = dir.join("qemu.conf");
-    let libvirtd = dir.join("libvirtd.conf");
+    files::create_dir(&dir.join("hooks"))?;
+    let (qemu, network, hook) = (dir.join("qemu.conf"), dir.join("network.conf"), dir.join("hooks/network"));
     files::write(&qemu, QEMU_CONF.as_bytes(), files::PUBLIC)?;
     files::write(&dir.join("lxc.conf"), LXC_CONF.as_bytes(), files::PUBLIC)?;
-    files::write(&libvirtd, LIBVIRTD_CONF.as_bytes(), files::PUBLIC)?;
-    let network = dir.join("network.conf");
     files::write(&network, NETWORK_CONF.as_bytes(), files::PUBLIC)?;
-    let hook = dir.join("hooks/network");
-    files::create_dir(&dir.join("hooks"))?;
     files::write(&hook, dns::HOOK.as_bytes(), files::EXECUTABLE)?;
-    let program = "/usr/sbin/libvirtd";
-    let args = ["--config", "/etc/libvirt/libvirtd.conf", "--pid-file", "/run/libvirtd.pid"];
-    Ok(Unit {
-        name: UNIT.to_owned(),
-        order: 10,
-        program: program.to_owned(),
-        arguments: args.map(str::to_owned).to_vec(),
-        environment: BTreeMap::new(),
-        in_namespace: true,
-        revision: revision_of(&[Path::new(program), &qemu, &libvirtd, &network, &hook])?,
-        stop_timeout_seconds: 5,
-    })
+    let is_monolithic = find(MONOLITHIC_DAEMON).is_some();
+    let mut units = Vec::new();
+    for name in [MONOLITHIC_DAEMON].into_iter().chain(MODULAR_DAEMONS) {
+        let Some(program) = find(name).filter(|_| is_monolithic == (name == MONOLITHIC_DAEMON)) else {
+            // An upgrade of the distribution can replace one kind of daemons by the other.
+            Unit::remove(instance, name)?;
+            continue;
+        };
+        let configuration = dir.join(format!("{name}.conf"));
+        files::write(&configuration, LIBVIRTD_CONF.as_bytes(), files::PUBLIC)?;
+        let (inside, pid_file) = (format!("/etc/libvirt/{name}.conf"), format!("/run/{name}.pid"));
+        units.push(Unit {
+            name: name.to_owned(),
+            order: 10,
+            program: program.display().to_string(),
+            arguments: vec!["--config".to_owned(), inside, "--pid-file".to_owned(), pid_file],
+            environment: BTreeMap::new(),
+            in_namespace: true,
+            revision: revision_of(&[&program, &qemu, &configuration, &network, &hook])?,
+            stop_timeout_seconds: 5,
+        });
+    }
+    Ok(units)
 }
 
 /// Waits until libvirt answers.
 pub(crate) fn wait_until_ready(instance: &Instance, settings: &Settings) -> Result<()> {
     let deadline = Instant::now() + READY_TIMEOUT;
     loop {
-        let found = match virsh(instance, settings, "read libvirt's version", &["version"]) {
+        // With modular daemons, each of these commands needs another one.
+        let found = match virsh(instance, settings, "reach libvirt", &["version; net-list; pool-list"]) {
             Ok(_) => return Ok(()),
             Err(error @ Error::Command { .. }) => error.to_string(),
             Err(error) => return Err(error),
@@ -107,7 +124,7 @@ pub(crate) fn wait_until_ready(instance: &Instance, settings: &Settings) -> Resu
                 what: "libvirt did not answer".to_owned(),
                 timeout: READY_TIMEOUT,
                 found,
-                log: instance.log(UNIT),
+                log: instance.log(machine_daemon(instance, settings.libvirt_uri()).0),
             });
         }
         thread::sleep(Duration::from_millis(50));
@@ -188,4 +205,30 @@ pub(crate) fn ensure_pool(instance: &Instance, settings: &Settings) -> Result<bo
         run("start the storage pool", &["pool-start", &pool])?;
     }
     Ok(!defined || !active)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::temp_dir;
+
+    #[test]
+    fn modular_daemons_replace_libvirtd() {
+        let root = temp_dir("daemons");
+        let instance = Instance::with_root(&root, "t").unwrap();
+        let run = |installed: &[&str]| {
+            let units =
+                units_of(&instance, |name| installed.contains(&name).then(|| "/bin/sh".into())).unwrap();
+            for unit in &units {
+                unit.write(&instance).unwrap();
+            }
+            units.into_iter().map(|unit| unit.name).collect::<Vec<_>>()
+        };
+        assert_eq!(run(&["libvirtd", "virtqemud"]), ["libvirtd"]);
+        assert_eq!(machine_daemon(&instance, "lxc:///system").1, "/run/libvirt/libvirt-sock");
+        let modular = ["virtnetworkd", "virtstoraged", "virtlxcd"];
+        assert_eq!(run(&modular), modular);
+        assert_eq!(machine_daemon(&instance, "lxc:///system").1, "/run/libvirt/virtlxcd-sock");
+        assert!(instance.path("libvirt/etc/virtlxcd.conf").exists());
+    }
 }

@@ -10,8 +10,8 @@ use crate::{
     kvm::{self, Kvm},
 };
 
-/// The program that runs a container machine. It is part of libvirt's LXC driver.
-const LXC_CONTROLLER: &str = "/usr/lib/libvirt/libvirt_lxc";
+/// The places of the program that runs a container machine. It is part of libvirt's LXC driver.
+const LXC_CONTROLLERS: [&str; 2] = ["/usr/lib/libvirt/libvirt_lxc", "/usr/libexec/libvirt_lxc"];
 
 /// Maximum length of the storage pool's path for container machines, in bytes. Linux stores 63 bytes of a
 /// loop device's file name, and names of root volumes have 25.
@@ -66,7 +66,7 @@ impl FromStr for MachineType {
             "kvm" => Ok(Self::Kvm),
             "container" => Ok(Self::Container),
             "emulated" => Ok(Self::Emulated),
-            _ => Err(Error::unexpected("MACHINES", text, "`kvm`, `container` or `emulated`")),
+            _ => Err(Error::unexpected("the machine type", text, "`kvm`, `container` or `emulated`")),
         }
     }
 }
@@ -89,7 +89,7 @@ pub(crate) fn choose(
     release: &Path,
     record: Option<&Path>,
 ) -> Result<MachineChoice> {
-    let has_lxc = Path::new(LXC_CONTROLLER).exists();
+    let has_lxc = LXC_CONTROLLERS.iter().any(|path| Path::new(path).exists());
     let kvm = match requested {
         None | Some(MachineType::Kvm) => Some(kvm::probe(release, record)?),
         Some(MachineType::Container | MachineType::Emulated) => None,
@@ -100,7 +100,7 @@ pub(crate) fn choose(
         return Err(Error::unexpected(
             format!("the path {} for container machines", pool.display()),
             format!("{length} bytes"),
-            format!("at most {MAX_POOL_PATH_BYTES}: choose a shorter INSTANCE"),
+            format!("at most {MAX_POOL_PATH_BYTES}: choose a shorter name for the instance"),
         ));
     }
     Ok(machines)
@@ -122,16 +122,16 @@ fn decide(requested: Option<MachineType>, kvm: Option<&Kvm>, has_lxc: bool) -> R
     let machines = |type_, reason: String| Ok(MachineChoice { type_, reason });
     match requested {
         Some(MachineType::Kvm) if !works => Err(Error::unexpected(
-            "KVM (MACHINES=kvm)",
+            "KVM",
             found,
-            "a guest that boots; use MACHINES=container or MACHINES=emulated on this machine",
+            "a guest that boots; use `--machines container` or `--machines emulated` on this machine",
         )),
         Some(MachineType::Container) if !has_lxc => Err(Error::unexpected(
-            "libvirt's LXC driver (MACHINES=container)",
-            format!("no {LXC_CONTROLLER}"),
-            "the package libvirt-daemon-driver-lxc: run hack/install",
+            "libvirt's LXC driver",
+            "no libvirt_lxc",
+            "the package libvirt-daemon-driver-lxc: run `kubectl seedbed doctor`",
         )),
-        Some(type_) => machines(type_, "as requested by MACHINES".to_owned()),
+        Some(type_) => machines(type_, "as requested".to_owned()),
         None if works => machines(MachineType::Kvm, found.to_owned()),
         None if has_lxc => machines(MachineType::Container, format!("KVM does not work here: {found}")),
         None => machines(
@@ -161,9 +161,9 @@ mod tests {
     #[test]
     fn rejects_unsupported_machine_types() {
         let error = decide(Some(MachineType::Kvm), Some(&kvm(false)), true).unwrap_err().to_string();
-        assert!(error.contains("MACHINES=container"), "{error}");
+        assert!(error.contains("--machines container"), "{error}");
         let error = decide(Some(MachineType::Container), None, false).unwrap_err().to_string();
-        assert!(error.contains("hack/install"), "{error}");
+        assert!(error.contains("driver-lxc"), "{error}");
         assert!(decide(Some(MachineType::Emulated), None, false).is_ok());
         assert!("vm".parse::<MachineType>().unwrap_err().to_string().contains("`container`"));
     }

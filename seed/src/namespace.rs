@@ -59,7 +59,7 @@ impl Instance {
         }
     }
 
-    fn contains_this_process(&self) -> bool {
+    pub(crate) fn contains_this_process(&self) -> bool {
         let instance = std::fs::read_to_string(COMPLETE_MARKER).unwrap_or_default();
         instance.trim_end() == self.to_string()
     }
@@ -188,7 +188,7 @@ impl Namespaces {
         ];
         for (target, own) in PRIVATE_DIRS {
             files::create_dir(&self.instance.path(own))?;
-            script.push(format!("mount --bind \"$1/{own}\" {target}"));
+            script.push(format!("mkdir -p {target}; mount --bind \"$1/{own}\" {target}"));
         }
         // The instance's DNS server forwards names that it does not know to the machine's name servers.
         script.push("dns='nameserver 127.0.0.1'".to_owned());

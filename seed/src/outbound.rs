@@ -4,10 +4,11 @@
 //! machine therefore needs no route, no forwarding and no firewall rule, and those of others, such as Docker's, have no
 //! effect. Connections to the machine's loopback interface are not possible.
 
-use std::{collections::BTreeMap, path::Path};
+use std::collections::BTreeMap;
 
 use crate::{
     error::Result,
+    host,
     instance::Instance,
     namespace::Namespaces,
     supervisor::{Unit, revision_of},
@@ -24,14 +25,15 @@ pub(crate) const NAME_SERVER: &str = "198.18.0.3";
 
 /// Returns the unit of slirp4netns.
 pub(crate) fn unit(instance: &Instance) -> Result<Unit> {
-    let program = "/usr/bin/slirp4netns";
+    let path = host::require("slirp4netns")?;
+    let program = path.display().to_string();
     let namespace = Namespaces::new(instance).net.display().to_string();
     let network = format!("--cidr={NETWORK}");
     let arguments = [
         // For its sandbox, slirp4netns unmounts all file systems. In its own mount namespace, the machine keeps them.
         "--mount",
         "--propagation=slave",
-        program,
+        &program,
         "--configure",
         // With the largest MTU, the copying of packets takes the least time.
         "--mtu=65520",
@@ -45,11 +47,11 @@ pub(crate) fn unit(instance: &Instance) -> Result<Unit> {
     Ok(Unit {
         name: UNIT.to_owned(),
         order: 5,
-        program: "/usr/bin/unshare".to_owned(),
+        program: host::require("unshare")?.display().to_string(),
         arguments: arguments.map(str::to_owned).to_vec(),
         environment: BTreeMap::new(),
         in_namespace: false,
-        revision: revision_of(&[Path::new(program)])?,
+        revision: revision_of(&[&path])?,
         stop_timeout_seconds: 5,
     })
 }

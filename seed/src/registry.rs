@@ -2,9 +2,8 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
     net::{Ipv4Addr, SocketAddr},
-    path::{Path, PathBuf},
+    path::Path,
     process::Command,
 };
 
@@ -12,8 +11,8 @@ use serde_json::{Value, json};
 
 use crate::{
     command,
-    error::{Error, Result},
-    files,
+    error::Result,
+    files, host,
     instance::{Instance, LibvirtMode, Settings},
     supervisor::{Unit, revision_of},
 };
@@ -21,7 +20,8 @@ use crate::{
 /// The name of the registry's unit, pid file and log.
 const UNIT: &str = "registry";
 
-const PROGRAM: &str = "/usr/bin/docker-registry";
+/// The name of the instance's copy of the program, if the machine has none.
+pub(crate) const OWN_PROGRAM: &str = "registry";
 
 /// The network interface of the registry's address.
 const INTERFACE: &str = "lo";
@@ -61,28 +61,30 @@ impl Settings {
 
 /// Returns the registry's unit.
 pub(crate) fn unit(instance: &Instance, settings: &Settings) -> Result<Unit> {
-    registry_unit(settings, UNIT, &instance.path("registry"), settings.registry_listener(), None)
+    registry_unit(instance, settings, UNIT, &instance.path("registry"), settings.registry_listener(), None)
 }
 
 /// Returns the unit of a registry with this directory and address. It is a cache of `upstream`, if there is one.
 pub(crate) fn registry_unit(
+    instance: &Instance,
     settings: &Settings,
     name: &str,
     data: &Path,
     address: SocketAddr,
     upstream: Option<&str>,
 ) -> Result<Unit> {
+    let program = host::installed_registry().unwrap_or_else(|| instance.programs_dir().join(OWN_PROGRAM));
     files::create_dir(data)?;
     let configuration = data.join("config.json");
     files::write_json(&configuration, &configuration_of(data, address, upstream))?;
     Ok(Unit {
         name: name.to_owned(),
         order: 15,
-        program: PROGRAM.to_owned(),
+        program: program.display().to_string(),
         arguments: vec!["serve".to_owned(), configuration.display().to_string()],
         environment: BTreeMap::new(),
         in_namespace: settings.mode == LibvirtMode::Namespace,
-        revision: revision_of(&[Path::new(PROGRAM), &configuration])?,
+        revision: revision_of(&[&program, &configuration])?,
         stop_timeout_seconds: 5,
     })
 }
@@ -122,120 +124,12 @@ fn change_address(instance: &Instance, settings: &Settings, verb: &str) -> Resul
     command::run("set the registry's address", ip.args(["address", verb, &address, "dev", INTERFACE]))
 }
 
-/// An image in an archive.
-#[derive(Debug, PartialEq, Eq)]
-struct ArchivedImage {
-    name: String,
-    /// The image as an argument of skopeo.
-    source: String,
-}
-
-impl Instance {
-    /// Copies the images of an archive to the instance's registry. `docker save` and `podman save` write such archives.
-    /// Returns the names of the images.
-    pub fn load_images(&self, settings: &Settings, archive: &Path) -> Result<Vec<String>> {
-        let images = images_in(archive)?;
-        for image in &images {
-            let mut skopeo = self.command(settings, "skopeo");
-            skopeo.args(["copy", "--insecure-policy", "--dest-tls-verify=false", &image.source]);
-            skopeo.arg(format!("docker://{}/{}", settings.registry_target(), repository_of(&image.name)));
-            command::run("copy the image to the registry", &mut skopeo)?;
-        }
-        Ok(images.into_iter().map(|image| image.name).collect())
-    }
-
-    /// Copies the images of all archives in a directory, unless the registry has the result of an earlier call with the same
-    /// directory. Returns the names of the copied images.
-    pub fn load_archives(&self, settings: &Settings, dir: &Path) -> Result<Vec<String>> {
-        let record = self.path("registry/loaded.json");
-        if files::read_json::<PathBuf>(&record)?.is_some_and(|loaded| loaded == dir) {
-            return Ok(Vec::new());
-        }
-        let mut archives = Vec::new();
-        for entry in fs::read_dir(dir).map_err(Error::file("read", dir))? {
-            archives.push(entry.map_err(Error::file("read", dir))?.path());
-        }
-        archives.sort();
-        let mut names = Vec::new();
-        for archive in archives {
-            names.extend(self.load_images(settings, &archive)?);
-        }
-        files::write_json(&record, &dir)?;
-        Ok(names)
-    }
-}
-
-/// Returns the images of an archive in Docker's format or, with one image, in that of the Open Container Initiative.
-fn images_in(archive: &Path) -> Result<Vec<ArchivedImage>> {
-    let docker = read_index(archive, "manifest.json")?;
-    let images = docker.as_array().into_iter().flatten();
-    let names = images.flat_map(|image| image["RepoTags"].as_array().into_iter().flatten());
-    let mut found: Vec<_> = names
-        .filter_map(Value::as_str)
-        .map(|name| ArchivedImage {
-            name: name.to_owned(),
-            source: format!("docker-archive:{}:{name}", archive.display()),
-        })
-        .collect();
-    if found.is_empty() {
-        let oci = read_index(archive, "index.json")?;
-        let name = oci["manifests"][0]["annotations"]["io.containerd.image.name"].as_str();
-        let source = format!("oci-archive:{}", archive.display());
-        found.extend(name.map(|name| ArchivedImage { name: name.to_owned(), source }));
-    }
-    if found.is_empty() {
-        return Err(Error::unexpected(
-            archive.display().to_string(),
-            "no named image",
-            "an archive with named images, as `docker save NAME` and `podman save NAME` write it",
-        ));
-    }
-    Ok(found)
-}
-
-/// Reads a JSON file in the archive. Returns `null` if the archive does not contain it.
-fn read_index(archive: &Path, file: &str) -> Result<Value> {
-    let list = command::run("read the archive", Command::new("tar").arg("-tf").arg(archive))?;
-    let Some(path) = list.lines().find(|path| path.trim_start_matches("./") == file) else {
-        return Ok(Value::Null);
-    };
-    let text = command::run("read the archive", Command::new("tar").arg("-xOf").arg(archive).arg(path))?;
-    serde_json::from_str(&text).map_err(|error| {
-        Error::unexpected(format!("{file} in {}", archive.display()), error.to_string(), "JSON")
-    })
-}
-
-/// Returns the repository and tag under which containerd looks for the image in a mirror. It omits the name of the registry.
-fn repository_of(name: &str) -> String {
-    match name.split_once('/') {
-        Some((registry, rest)) if registry.contains(['.', ':']) || registry == "localhost" => {
-            if registry == "docker.io" { repository_of(rest) } else { rest.to_owned() }
-        }
-        Some(_) => name.to_owned(),
-        None => format!("library/{name}"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use std::{net::TcpListener, process::Stdio};
+    use std::{fs, net::TcpListener, process::Stdio};
 
     use super::*;
     use crate::testing::temp_dir;
-
-    #[test]
-    fn images_are_stored_where_containerd_looks_for_them() {
-        for (name, expected) in [
-            ("web:dev", "library/web:dev"),
-            ("docker.io/library/web:dev", "library/web:dev"),
-            ("team/web:dev", "team/web:dev"),
-            ("ghcr.io/team/web:dev", "team/web:dev"),
-            ("localhost:5000/web:dev", "web:dev"),
-            ("localhost/web:dev", "web:dev"),
-        ] {
-            assert_eq!(repository_of(name), expected, "{name}");
-        }
-    }
 
     /// A registry process that ends with this value.
     struct Process(std::process::Child);
@@ -253,7 +147,11 @@ mod tests {
         let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let configuration = dir.join("config.json");
         files::write_json(&configuration, &configuration_of(dir, address, upstream)).unwrap();
-        let process = Command::new(PROGRAM).arg("serve").arg(configuration).stderr(Stdio::null()).spawn();
+        let process = Command::new(host::installed_registry().unwrap())
+            .arg("serve")
+            .arg(configuration)
+            .stderr(Stdio::null())
+            .spawn();
         let url = format!("http://{address}");
         let ready = ["--silent", "--retry", "50", "--retry-delay", "1", "--retry-connrefused", &url];
         let process = Process(process.unwrap());

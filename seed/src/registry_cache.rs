@@ -64,7 +64,8 @@ pub(crate) fn units(instance: &Instance, settings: &Settings) -> Result<Vec<Unit
     let unit = |cache: &RegistryCache| {
         let address = SocketAddr::new(settings.registry_listener().ip(), cache.port);
         let data = instance.path("registry-cache").join(cache.registry);
-        let unit = registry::registry_unit(settings, &cache.unit_name(), &data, address, Some(cache.url))?;
+        let unit =
+            registry::registry_unit(instance, settings, &cache.unit_name(), &data, address, Some(cache.url))?;
         Ok(Unit { environment: machine_network::proxy_variables(), ..unit })
     };
     caches.iter().map(unit).collect()

@@ -33,7 +33,7 @@ impl Instance {
         Err(Error::unexpected(
             format!("the instance {self}"),
             format!("clusters with `deletionPolicy: Retain` ({}), and deleted nothing", retaining.join(", ")),
-            "none, because `make down` would delete their disks. Set the policy to `Delete`, or keep everything with `make stop`",
+            "none, because `kubectl seedbed down` would delete their disks. Set the policy to `Delete`, or keep everything with `kubectl seedbed stop`",
         ))
     }
 
@@ -62,7 +62,7 @@ impl Instance {
 
     fn machines_without_cluster(&self, settings: &Settings, machines: &[String]) -> Error {
         let remedy = if settings.mode == LibvirtMode::Namespace {
-            "`make run CMD='virsh undefine …'`, or run `make down FORCE=1`"
+            "`kubectl seedbed run virsh undefine …`, or run `kubectl seedbed down --force`"
         } else {
             "`virsh undefine …`"
         };
@@ -70,7 +70,7 @@ impl Instance {
             format!("libvirt of the instance {self}"),
             format!("machines without a cluster: {}", machines.join(", ")),
             format!(
-                "none, because `make down` would delete their disks. Clusters with `deletionPolicy: Retain` leave such machines. Remove them with {remedy}"
+                "none, because `kubectl seedbed down` would delete their disks. Clusters with `deletionPolicy: Retain` leave such machines. Remove them with {remedy}"
             ),
         )
     }

@@ -37,6 +37,11 @@ pub(crate) fn second_octet(slot: u8) -> u8 {
     FIRST_OCTET + slot
 }
 
+/// Returns the address ranges that instances can get.
+pub fn address_ranges() -> impl Iterator<Item = String> {
+    (0..MAX_SLOTS).map(|slot| format!("10.{}.0.0/16", second_octet(slot)))
+}
+
 /// Returns true if the instance has a slot. Creates and locks nothing.
 pub(crate) fn is_allocated(root: &Path, instance: &str) -> Result<bool> {
     let allocated: Option<BTreeMap<String, u8>> = files::read_json(&root.join(FILE))?;

@@ -3,11 +3,13 @@
 use crate::{
     control_plane,
     error::Result,
+    firewall,
     instance::{Instance, LibvirtMode, Settings},
     kubectl::Kubectl,
     libvirt,
     machines::{self, MachineType},
     namespace::Namespaces,
+    programs,
     progress::{Outcome, ProgressReporter},
     registry,
     supervisor::SupervisorHandle,
@@ -15,7 +17,7 @@ use crate::{
 
 impl Instance {
     /// Starts all processes of the instance, and waits until the seed's API answers. The operator then starts the
-    /// machines of all clusters. Needs no checkout and builds nothing, unlike [`Instance::up`].
+    /// machines of all clusters. Builds and downloads nothing, unlike [`Instance::up`].
     pub fn start(&self, progress: &mut dyn ProgressReporter) -> Result<()> {
         let _lock = self.lock_and_report(progress)?;
         let settings = self.existing_settings()?;
@@ -47,10 +49,11 @@ impl Instance {
             }
             registry::add_address(self, settings)?;
         }
-        supervisor.ensure(&self.bin_dir().join("kubectl-seedbed"))?;
+        supervisor.ensure(&self.bin_dir().join(programs::PLUGIN))?;
         if settings.mode != LibvirtMode::None {
             libvirt::wait_until_ready(self, settings)?;
             libvirt::ensure_pool(self, settings)?;
+            firewall::admit_registry(settings)?;
         }
         Ok(true)
     }

@@ -1,12 +1,13 @@
-//! Reads and changes the state of an instance's processes.
+//! Reads and changes the state of an instance's processes, and prepares those of the user.
 
-use std::{thread, time::Duration};
+use std::{env, path::Path, process::Command, thread, time::Duration};
 
-use nix::sys::signal::Signal;
+use nix::{sys::signal::Signal, unistd::geteuid};
 
 use crate::{
     error::Result,
-    instance::{Instance, Settings},
+    files::percent_encoded,
+    instance::{Instance, LibvirtMode, Settings},
     machine_network,
     process::ProcessId,
     supervisor::{SupervisorHandle, Unit},
@@ -36,21 +37,42 @@ impl Instance {
         Ok(running.is_some())
     }
 
-    /// Returns the environment variables, except `PATH`, for the user's shell and commands.
-    pub fn environment(&self, settings: &Settings) -> Vec<(&'static str, std::ffi::OsString)> {
+    /// Returns a command with the environment of the user's shell, except `PATH`.
+    ///
+    /// For root, it runs inside the instance's namespaces. Entering them needs root, so other users reach libvirt through a socket.
+    pub fn user_command(&self, settings: &Settings, program: &str) -> Command {
+        let mut uri = settings.libvirt_uri().to_owned();
+        let mut command = Command::new(program);
+        if geteuid().is_root() {
+            command = self.command(settings, program);
+            // Root must not create files in the user's home directory.
+            command
+                .env("HELM_CACHE_HOME", self.path("helm-cache"))
+                .env("KUBECACHEDIR", self.path("kubectl-cache"));
+            if settings.mode == LibvirtMode::Namespace && !self.contains_this_process() {
+                command.envs(ENGINES.into_iter().filter_map(engine_outside));
+            }
+        } else if settings.mode == LibvirtMode::Namespace {
+            uri = format!("{uri}?socket={}", percent_encoded(&self.libvirt_socket()));
+        }
         let no_proxy = settings.no_proxy();
-        vec![
-            // The commands run as root and must not create files in the user's home directory.
-            ("HELM_CACHE_HOME", self.path("helm-cache").into()),
-            ("KUBECACHEDIR", self.path("kubectl-cache").into()),
-            ("KUBECONFIG", self.internal_kubeconfig().into()),
-            ("LIBVIRT_DEFAULT_URI", settings.libvirt_uri().into()),
-            ("SEEDBED_INSTANCE", self.name().into()),
-            ("SEEDBED_STATE", self.root().into()),
-            ("NO_PROXY", no_proxy.clone().into()),
-            ("no_proxy", no_proxy.into()),
-        ]
+        command.env("KUBECONFIG", self.kubeconfig()).env("LIBVIRT_DEFAULT_URI", uri);
+        command.env("SEEDBED_INSTANCE", self.name()).env("SEEDBED_STATE", self.root());
+        command.env("NO_PROXY", &no_proxy).env("no_proxy", no_proxy);
+        command
     }
+}
+
+/// The variables and sockets of Docker and Podman.
+const ENGINES: [(&str, &str); 2] =
+    [("DOCKER_HOST", "/run/docker.sock"), ("CONTAINER_HOST", "/run/podman/podman.sock")];
+
+/// Returns the variable with which a child in the instance's mount namespace reaches the engine. It sees the machine's `/run` only
+/// through this process.
+fn engine_outside((variable, default): (&'static str, &str)) -> Option<(&'static str, String)> {
+    let address = env::var(variable).unwrap_or_else(|_| format!("unix://{default}"));
+    let socket = Path::new(address.strip_prefix("unix://")?).canonicalize().ok()?;
+    Some((variable, format!("unix:///proc/{}/root{}", std::process::id(), socket.display())))
 }
 
 impl Settings {
@@ -69,7 +91,6 @@ fn add_instance(no_proxy: &str, settings: &Settings) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::instance::LibvirtMode;
 
     #[test]
     fn instance_is_reached_without_proxy() {

@@ -36,7 +36,7 @@ impl Instance {
         Ok(())
     }
 
-    /// Fails inside `make shell`: the shell would end with all other processes in the instance's network namespace.
+    /// Fails inside `kubectl seedbed shell`: the shell would end with all other processes in the instance's network namespace.
     pub(crate) fn check_called_from_outside(&self) -> Result<()> {
         if !Namespaces::new(self).contain_this_process() {
             return Ok(());
@@ -44,7 +44,7 @@ impl Instance {
         Err(Error::unexpected(
             "this shell",
             format!("the network namespace of the instance {self}"),
-            "a shell outside of it: leave `make shell`, and run the command again",
+            "a shell outside of it: leave `kubectl seedbed shell`, and run the command again",
         ))
     }
 

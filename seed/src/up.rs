@@ -1,18 +1,15 @@
 //! Starts an instance. Each step first checks the actual state, and then creates only what is missing.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
 use crate::{
     boot, control_plane, credentials, directory, dns,
-    error::{Error, Result},
-    field_owners, files, inbound,
+    error::Result,
+    field_owners, firewall, hosts_file, inbound,
     instance::{Instance, LibvirtMode, Settings},
-    kubeconfig::{self, ContextSelection},
+    kubeconfig,
     kubectl::{FIELD_MANAGER, Kubectl, Manifest},
     libvirt, libvirt_cleanup,
     machines::{self, MachineType},
@@ -20,15 +17,15 @@ use crate::{
     namespace::Namespaces,
     outbound, programs,
     progress::{Outcome, ProgressReporter},
-    registry, registry_cache,
+    registry, registry_cache, releases,
     simulator::{self, SIMULATOR_UNIT},
     supervisor::{SupervisorHandle, Unit, revision_of},
 };
 
 /// Options of [`Instance::up`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct UpOptions {
-    /// The libvirt to use. By default, the machine's own if it answers, else one for the instance.
+    /// The libvirt to use. By default, a new instance gets its own.
     pub mode: Option<LibvirtMode>,
     /// The directory of `etcd`, `etcdctl`, `kube-apiserver`, `kube-controller-manager` and `kubectl`. The seed
     /// does not use them if it already runs a newer version.
@@ -52,6 +49,10 @@ pub struct UpOptions {
     pub operator: Option<PathBuf>,
     /// The value of `RUST_LOG` for the operator.
     pub operator_log_filter: Option<String>,
+    /// The program of the image registry. By default, the one that the machine has installed.
+    pub registry: Option<PathBuf>,
+    /// The file that gets the names of nodes and Ingresses, such as `/etc/hosts`. systemd-resolved needs none.
+    pub hosts_file: Option<PathBuf>,
     /// Starts the instance when the machine boots, if systemd runs the machine.
     pub start_at_boot: bool,
 }
@@ -93,7 +94,7 @@ impl Instance {
             progress.update("instance", &format!("only its owner may enter {root}; if the machine's libvirt cannot read disks there, run `chmod o+x {root}`"));
         }
         let _lock = self.lock_and_report(progress)?;
-        let mut settings = self.load_or_create_settings(options.mode, libvirt::detect)?;
+        let mut settings = self.load_or_create_settings(options.mode)?;
         if let (LibvirtMode::System | LibvirtMode::Namespace, Some(release)) =
             (settings.mode, options.releases.first())
         {
@@ -108,7 +109,7 @@ impl Instance {
         }
         let mut run = UpRun {
             instance: self,
-            bin_dir: programs::choose(self, &options.bin_dir)?,
+            bin_dir: self.programs_dir(),
             kubectl: Kubectl::new(self, &settings),
             settings: &settings,
             options,
@@ -143,6 +144,7 @@ impl UpRun<'_> {
                 registry::add_address(self.instance, self.settings)?;
                 self.step("libvirt", Self::libvirt)?;
                 self.step("pool", Self::storage_pool)?;
+                firewall::admit_registry(self.settings)?;
             }
             LibvirtMode::None => self.step("simulator", Self::simulator)?,
         }
@@ -162,6 +164,7 @@ impl UpRun<'_> {
         if let Some(program) = self.options.operator.clone() {
             self.step("operator", |run| run.operator(&program))?;
         }
+        self.publish_names()?;
         if self.options.start_at_boot && boot::is_systemd_running() {
             self.step("boot", |run| Ok(run.boot()))?;
         }
@@ -175,13 +178,14 @@ impl UpRun<'_> {
         Ok(())
     }
 
-    /// Creates directories, links to programs, keys and namespaces.
+    /// Creates directories, copies of programs, keys and namespaces.
     fn prepare(&mut self) -> Result<Outcome> {
-        for dir in ["bin", "logs", "pids", "units"] {
-            files::create_dir(&self.instance.path(dir))?;
-        }
         directory::create_traversable(&self.instance.dir())?;
-        let mut changed = link_programs(&self.bin_dir, &self.options.supervisor, &self.instance.bin_dir())?;
+        for dir in ["bin", "logs", "pids", "programs", "units"] {
+            directory::create_traversable(&self.instance.path(dir))?;
+        }
+        let mut changed =
+            programs::keep_seed(self.instance, &self.options.bin_dir, &self.options.supervisor)?;
         changed |= credentials::ensure(self.instance)?;
         credentials::write_kubeconfigs(self.instance, self.settings)?;
         let network = match self.settings.mode {
@@ -207,18 +211,21 @@ impl UpRun<'_> {
             machines::load_modules()?;
         }
         let mut units = control_plane::units(self.instance, self.settings, &self.bin_dir)?.to_vec();
+        if let Some(program) = &self.options.registry {
+            programs::keep(self.instance, program, registry::OWN_PROGRAM)?;
+        }
         units.push(registry::unit(self.instance, self.settings)?);
         units.extend(registry_cache::units(self.instance, self.settings)?);
         let mut daemon = "this machine's libvirt";
         if self.settings.mode == LibvirtMode::Namespace {
-            units.push(libvirt::unit(self.instance)?);
+            units.extend(libvirt::units(self.instance)?);
             units.push(outbound::unit(self.instance)?);
             units.push(dns::unit(self.settings)?);
-            daemon = "the instance's libvirtd";
+            daemon = "the instance's libvirt";
         }
         self.started_units = self.supervise(&units)?;
         libvirt::wait_until_ready(self.instance, self.settings)?;
-        let changed = self.started_units.iter().any(|unit| unit == libvirt::UNIT);
+        let changed = self.started_units.iter().any(|unit| libvirt::is_daemon(unit));
         Ok(Outcome::new(changed, format!("{daemon} answers at {}", self.settings.libvirt_uri())))
     }
 
@@ -227,7 +234,8 @@ impl UpRun<'_> {
         let mut units = control_plane::units(self.instance, self.settings, &self.bin_dir)?.to_vec();
         let mut what = "no simulator and no libvirt".to_owned();
         if let Some(program) = &self.options.simulator {
-            units.push(simulator::unit(self.instance, program)?);
+            let program = programs::keep(self.instance, program, "seedbed-simulator")?;
+            units.push(simulator::unit(self.instance, &program)?);
             what = format!("listening on {}, replaces libvirt", self.instance.simulator_socket().display());
         }
         self.started_units = self.supervise(&units)?;
@@ -243,12 +251,13 @@ impl UpRun<'_> {
     }
 
     fn api_server(&mut self) -> Result<Outcome> {
-        let changed = self.started_units.iter().any(|unit| unit != libvirt::UNIT && unit != SIMULATOR_UNIT);
+        let changed =
+            self.started_units.iter().any(|unit| !libvirt::is_daemon(unit) && unit != SIMULATOR_UNIT);
         control_plane::wait_until_ready(self.instance, &self.kubectl)?;
         if self.settings.mode == LibvirtMode::System {
             libvirt_cleanup::record_seed_uid(self.instance, &self.kubectl)?;
         }
-        kubeconfig::refresh(self.instance, self.settings, ContextSelection::Keep)?;
+        kubeconfig::write_seed(self.instance, self.settings)?;
         let version = self.kubectl.json("read the seed's version", &["version"])?;
         let version = version["serverVersion"]["gitVersion"].as_str().unwrap_or("unknown").to_owned();
         let port = self.settings.api_port();
@@ -299,26 +308,33 @@ impl UpRun<'_> {
     }
 
     fn release(&mut self, release: &Path) -> Result<Outcome> {
-        let file = release.join("kubernetesrelease.json");
-        self.delete_outdated_release(&file)?;
-        let changed = self.apply("create the KubernetesRelease", &Manifest::Path(file))?;
-        Ok(Outcome::new(!changed.is_empty(), format!("KubernetesRelease from {}", release.display())))
+        let new = releases::keep(self.instance, release)?;
+        let name = new["metadata"]["name"].as_str().unwrap_or_default();
+        // The digests of a release cannot be changed.
+        let existing = self.kubectl.find_with_managers("kubernetesrelease", name)?;
+        if existing.is_some_and(|existing| manifests::is_rebuilt(&existing["spec"], &new["spec"])) {
+            self.kubectl
+                .run("delete the outdated KubernetesRelease", &["delete", "kubernetesrelease", name])?;
+        }
+        let changed = self.apply("create the KubernetesRelease", &Manifest::Text(new.to_string()))?;
+        Ok(Outcome::new(!changed.is_empty(), format!("KubernetesRelease {name}")))
     }
 
-    /// Deletes the `KubernetesRelease` if its files were built again, because their digests cannot be changed.
-    fn delete_outdated_release(&self, file: &Path) -> Result<()> {
-        let existing = self.kubectl.find("read the KubernetesRelease", file)?.pop();
-        let (Some(existing), Some(new)) = (existing, files::read_json::<Value>(file)?) else {
-            return Ok(());
-        };
-        if manifests::is_rebuilt(&existing["spec"], &new["spec"]) {
-            let file = file.display().to_string();
-            self.kubectl.run("delete the outdated KubernetesRelease", &["delete", "-f", &file])?;
+    /// Starts the process that makes names of clusters resolve on this machine, unless the instance's DNS server does that alone.
+    fn publish_names(&mut self) -> Result<()> {
+        let file = self.options.hosts_file.as_deref().filter(|_| self.settings.mode != LibvirtMode::None);
+        if file.is_some() || self.settings.mode == LibvirtMode::System {
+            hosts_file::select(self.instance, file)?;
+            self.supervise(&[dns::publisher_unit(self.instance)?])?;
+        } else {
+            self.instance.stop_unit(dns::PUBLISHER_UNIT)?;
+            hosts_file::select(self.instance, None)?;
         }
         Ok(())
     }
 
-    fn operator(&mut self, program: &Path) -> Result<Outcome> {
+    fn operator(&mut self, source: &Path) -> Result<Outcome> {
+        let program = programs::keep(self.instance, source, "seedbed-operator")?;
         let metrics = format!("127.0.0.1:{}", self.settings.metrics_port());
         let kubeconfig = self.instance.operator_kubeconfig().display().to_string();
         let arguments = [
@@ -341,11 +357,11 @@ impl UpRun<'_> {
             arguments: arguments.map(str::to_owned).to_vec(),
             environment: filter.map(|filter| ("RUST_LOG".to_owned(), filter.clone())).collect(),
             in_namespace: self.settings.mode == LibvirtMode::Namespace,
-            revision: revision_of(&[program, &self.instance.operator_kubeconfig()])?,
+            revision: revision_of(&[&program, &self.instance.operator_kubeconfig()])?,
             stop_timeout_seconds: 30,
         };
         let changed = self.supervise(&[unit])?;
-        Ok(Outcome::new(!changed.is_empty(), format!("{}, metrics on {metrics}", program.display())))
+        Ok(Outcome::new(!changed.is_empty(), format!("{}, metrics on {metrics}", source.display())))
     }
 
     /// Everything else works without the service, so a failure is only reported.
@@ -354,7 +370,8 @@ impl UpRun<'_> {
             Ok((changed, service)) => {
                 Outcome::new(changed, format!("{service} starts this instance when the machine boots"))
             }
-            Err(error) => Outcome::Unchanged(format!(
+            // The user has to see this line.
+            Err(error) => Outcome::Changed(format!(
                 "after a reboot, start this instance with `kubectl seedbed start`: {error}"
             )),
         }
@@ -369,10 +386,10 @@ impl UpRun<'_> {
             }
         }
         let supervisor = SupervisorHandle::new(self.instance);
-        let is_current =
-            supervisor.running()?.is_some() && !supervisor.is_outdated(&self.options.supervisor)?;
+        let program = self.bin_dir.join(programs::PLUGIN);
+        let is_current = supervisor.running()?.is_some() && !supervisor.is_outdated(&program)?;
         if !is_current || !changed.is_empty() {
-            supervisor.ensure(&self.options.supervisor)?;
+            supervisor.ensure(&program)?;
         }
         Ok(if is_current { changed } else { units.iter().map(|unit| unit.name.clone()).collect() })
     }
@@ -386,19 +403,3 @@ impl UpRun<'_> {
 
 /// The name of the operator's unit, pid file and log.
 pub const OPERATOR_UNIT: &str = "operator";
-
-/// Programs that the user's shell finds before those of this machine.
-const USER_TOOLS: [&str; 2] = ["kubectl", "etcdctl"];
-
-/// Creates links in `to` to the user's tools in `from`, and to this program as kubectl's plugin. Returns true
-/// if a link changed.
-fn link_programs(from: &Path, plugin: &Path, to: &Path) -> Result<bool> {
-    let mut changed = false;
-    let tools = USER_TOOLS.map(|name| from.join(name));
-    for program in tools.iter().map(PathBuf::as_path).chain([plugin]) {
-        fs::metadata(program).map_err(Error::file("inspect", program))?;
-        let Some(name) = program.file_name() else { continue };
-        changed |= files::link(program, &to.join(name))?;
-    }
-    Ok(changed)
-}

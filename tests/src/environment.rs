@@ -145,11 +145,9 @@ impl TestEnvironment {
                 .chain(programs.others.clone())
                 .collect(),
             machines: options.machines,
-            kvm_record: None,
-            simulator: None,
             operator: Some(programs.operator.clone()),
             operator_log_filter: Some(OPERATOR_LOG_FILTER.to_owned()),
-            start_at_boot: false,
+            ..UpOptions::default()
         };
         match instance.up(&up, &mut ProgressPrinter) {
             Ok(seed_cluster) => {
@@ -175,6 +173,17 @@ impl TestEnvironment {
             let images = Path::new(&dir).join("images");
             self.instance().load_archives(&self.seed_cluster.settings, &images).unwrap();
         }
+    }
+
+    /// Returns a command of the kubectl plugin for the environment's instance, as users run it on this machine.
+    pub fn plugin(&self, command: &str) -> Command {
+        let mut plugin = machine_command(&self.programs.supervisor);
+        plugin.env("SEEDBED_STATE", self.instance().root()).args([
+            "--instance",
+            self.instance().name(),
+            command,
+        ]);
+        plugin
     }
 
     /// Waits until the operator is the leader. If that takes too long, panics with the end of its log.
@@ -307,6 +316,14 @@ pub async fn client(kubeconfig: Kubeconfig) -> Client {
         kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await.unwrap();
     config.connect_timeout = Some(Duration::from_secs(10));
     Client::try_from(config).unwrap()
+}
+
+/// Returns a command in this machine's network, where browsers and kubectl run. The threads of the tests are in the
+/// network of the seed cluster.
+pub fn machine_command(program: impl AsRef<std::ffi::OsStr>) -> Command {
+    let mut command = Command::new("nsenter");
+    command.arg(format!("--net=/proc/{}/ns/net", std::process::id())).arg("--").arg(program);
+    command
 }
 
 /// Runs a command and returns its standard output. If it fails, the error contains all its output.

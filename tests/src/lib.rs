@@ -28,8 +28,8 @@ mod wait;
 pub use self::{
     case::{Case, TestContext},
     environment::{
-        EnvironmentOptions, OPERATOR_LOG_FILTER, Programs, TestEnvironment, client, pinned_version,
-        run_command,
+        EnvironmentOptions, OPERATOR_LOG_FILTER, Programs, TestEnvironment, client, machine_command,
+        pinned_version, run_command,
     },
     objects::{Condition, Objects},
     suite::{Suite, repository_root},

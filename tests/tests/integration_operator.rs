@@ -7,6 +7,8 @@
 mod api_requests;
 #[path = "operator/child_cluster.rs"]
 mod child_cluster;
+#[path = "operator/command_line.rs"]
+mod command_line;
 #[path = "operator/down.rs"]
 mod down;
 #[path = "operator/garbage_collection.rs"]
@@ -35,6 +37,7 @@ fn main() -> ExitCode {
     cases.push(api_requests::idle_case());
     cases.extend(leader_election::cases());
     cases.extend(child_cluster::cases());
+    cases.push(command_line::case());
     cases.push(down::case());
     Suite { name: "operator", options: EnvironmentOptions::default(), threads: 1, cases }.run()
 }

@@ -12,7 +12,7 @@ use nix::sys::signal::Signal;
 
 use super::unit::revision_of;
 use crate::{
-    command,
+    boot, command,
     error::{Error, Result},
     files,
     instance::Instance,
@@ -75,7 +75,7 @@ impl<'a> SupervisorHandle<'a> {
         let log = log.map_err(Error::file("open", &log_path))?;
         let written = log.metadata().map_or(0, |found| found.len());
         let errors = log.try_clone().map_err(Error::file("open", &log_path))?;
-        let status = Command::new("setsid")
+        let status = detached(self.instance)
             .arg("--fork")
             .arg(program)
             .args(["--instance", self.instance.name(), "supervise"])
@@ -152,4 +152,19 @@ impl<'a> SupervisorHandle<'a> {
         running.sort();
         Ok(running)
     }
+}
+
+/// Returns the command `setsid`. In a user's session, it runs in a scope of the system: at a logout, systemd can end all processes of the
+/// session, and with them the machines.
+fn detached(instance: &Instance) -> Command {
+    let in_session =
+        fs::read_to_string("/proc/self/cgroup").is_ok_and(|groups| groups.contains("/user.slice/"));
+    if !(in_session && boot::is_systemd_running()) {
+        return Command::new("setsid");
+    }
+    let mut command = Command::new("systemd-run");
+    // The scope of an earlier supervisor remains as long as its machines run.
+    command.arg(format!("--unit=seedbed-{instance}-{}", std::process::id()));
+    command.args(["--scope", "--slice=system.slice", "--collect", "--quiet", "setsid"]);
+    command
 }

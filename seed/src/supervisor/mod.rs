@@ -57,12 +57,13 @@ pub fn supervise(instance: &Instance) -> Result<()> {
 fn connect_machine(instance: &Instance, settings: &Settings) -> Result<()> {
     if Namespaces::new(instance).contain_this_process() {
         log_line(
-            "started inside the network namespace: until the next `make up`, this machine cannot reach the instance",
+            "started inside the network namespace: until the next `kubectl seedbed up`, this machine cannot reach the instance",
         );
         return Ok(());
     }
     if settings.mode == LibvirtMode::Namespace {
         inbound::connect(instance, settings)?;
+        port_forward::serve_libvirt(instance)?;
     }
     port_forward::serve(instance, settings)
 }
@@ -75,7 +76,7 @@ fn lock(instance: &Instance) -> Result<File> {
         return Err(Error::unexpected(
             format!("the instance {instance}"),
             "a running supervisor",
-            "none; stop it with `make down`",
+            "none; stop it with `kubectl seedbed down`",
         ));
     }
     Ok(file)

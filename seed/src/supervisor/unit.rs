@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     error::{Error, Result},
     files,
+    host::SEARCH_PATH,
     instance::Instance,
     namespace::Namespaces,
 };
@@ -33,9 +34,6 @@ pub struct Unit {
     #[serde(rename = "patience_seconds")]
     pub stop_timeout_seconds: u64,
 }
-
-/// `PATH` of supervised processes. It does not depend on the user who ran `up`.
-const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 impl Unit {
     /// Returns the command that starts the process. The kernel kills the process if the supervisor dies.

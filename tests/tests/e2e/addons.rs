@@ -7,8 +7,8 @@ use seedbed_tests::{Objects, TestContext, run_command};
 use serde_json::json;
 
 use super::environment::{
-    CHANGE_TIMEOUT, CLUSTER, CONTROL_PLANE, child_cluster, machine_command, print_progress, seed_objects,
-    wait_for,
+    CHANGE_TIMEOUT, CLUSTER, CONTROL_PLANE, child_cluster, hosts_file, machine_command, print_progress,
+    seed_objects, wait_for,
 };
 use super::workloads::{SERVER, busybox_image, containers, users_kubectl};
 
@@ -152,13 +152,20 @@ async fn ingress_has_name_and_certificate(ctx: &TestContext, child: &Objects) {
         },
     });
     child.create(ingress).await.unwrap();
-    let (instance, settings) = (ctx.env.instance(), &ctx.env.seed_cluster.settings);
     let url = format!("https://{host}/");
     wait_for(ctx, CHANGE_TIMEOUT, &format!("{url} answers"), async || {
-        let mut curl = instance.command(settings, "curl");
-        curl.envs(instance.ca_environment(settings).unwrap());
-        curl.args(["--silent", "--show-error", "--max-time", "5", &url]);
+        let mut curl = ctx.env.plugin("run");
+        curl.args(["curl", "--silent", "--show-error", "--max-time", "5", &url]);
         run_command(&mut curl).and_then(|text| if text.trim() == "web" { Ok(()) } else { Err(text) })
+    })
+    .await;
+    wait_for(ctx, CHANGE_TIMEOUT, "the hosts file has the Ingress and the nodes", async || {
+        let names = std::fs::read_to_string(hosts_file(ctx)).unwrap();
+        if names.contains(&format!(".205 {host} ")) && names.contains(CONTROL_PLANE) {
+            Ok(())
+        } else {
+            Err(names)
+        }
     })
     .await;
 }

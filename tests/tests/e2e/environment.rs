@@ -16,6 +16,8 @@ use seedbed_tests::{
 };
 use serde_json::{Value, json};
 
+pub use seedbed_tests::machine_command;
+
 /// The cluster in the sample manifest.
 pub const CLUSTER: &str = "demo";
 /// The cluster's pool.
@@ -51,17 +53,16 @@ pub fn versions() -> (String, String) {
     (pinned_version("KUBERNETES"), std::env::var("NEXT").unwrap_or_default())
 }
 
-/// Returns a command of the kubectl plugin for the environment's instance, as users run it on this machine.
-pub fn plugin(ctx: &TestContext, command: &str) -> Command {
-    let instance = ctx.env.instance();
-    let mut plugin = machine_command(&ctx.env.programs.supervisor);
-    plugin.env("SEEDBED_STATE", instance.root()).args(["--instance", instance.name(), command]);
-    plugin
+/// Returns the file that gets the names of nodes and Ingresses instead of the machine's `/etc/hosts`.
+pub fn hosts_file(ctx: &TestContext) -> PathBuf {
+    ctx.env.instance().dir().join("hosts")
 }
 
 /// Returns the command of `make up RELEASES=VERSION`. It finds the operator as the environment has started it.
 pub fn make_up(ctx: &TestContext) -> Command {
-    let mut up = plugin(ctx, "up");
+    std::fs::File::options().create(true).append(true).open(hosts_file(ctx)).unwrap();
+    let mut up = ctx.env.plugin("up");
+    up.arg("--hosts-file").arg(hosts_file(ctx));
     up.args(["--no-addons", "--release", &versions().0]).env("RUST_LOG", OPERATOR_LOG_FILTER);
     up.arg("--operator-binary").arg(&ctx.env.programs.operator);
     up
@@ -210,14 +211,6 @@ pub async fn run_in_guest(
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     })
     .await
-}
-
-/// Returns a command in this machine's network, where browsers and kubectl run. The threads of the tests are in the
-/// network of the seed cluster.
-pub fn machine_command(program: impl AsRef<std::ffi::OsStr>) -> Command {
-    let mut command = Command::new("nsenter");
-    command.arg(format!("--net=/proc/{}/ns/net", std::process::id())).arg("--").arg(program);
-    command
 }
 
 /// Returns true if the machines are containers.

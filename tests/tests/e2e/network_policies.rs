@@ -19,6 +19,7 @@ const NODE: &str = "policies-cp-0";
 pub async fn are_enforced(ctx: TestContext) {
     let seed = seed_objects(&ctx);
     ctx.env.load_addons();
+    run_command(ctx.env.plugin("addon").args(["load", "kube-network-policies"])).unwrap();
     let addons = json!({"spec": {"addons": [{"name": "kube-network-policies"}]}});
     seed.create(with(cluster(CLUSTER, "local"), &addons)).await.unwrap();
     wait_until_ready(&ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::addons;
 use super::environment::{
-    CHANGE_TIMEOUT, CLUSTER, WORKER, child_cluster, list_domains, plugin, print_progress, run_in_guest,
-    seed_objects, wait_for, wait_until_ready,
+    CHANGE_TIMEOUT, CLUSTER, WORKER, child_cluster, list_domains, print_progress, run_in_guest, seed_objects,
+    wait_for, wait_until_ready,
 };
 use super::workloads::users_kubectl;
 
@@ -90,9 +90,9 @@ pub async fn stopped_node_comes_back(ctx: TestContext) {
 /// Stops everything that runs on the host, as a reboot does, and starts the instance again.
 pub async fn cluster_survives_a_reboot_of_the_host(ctx: TestContext) {
     let machines = list_domains(&ctx);
-    print_progress(run_command(&mut plugin(&ctx, "stop")).unwrap().trim());
+    print_progress(run_command(&mut ctx.env.plugin("stop")).unwrap().trim());
     assert_eq!(ctx.env.instance().processes().unwrap(), []);
-    print_progress(run_command(&mut plugin(&ctx, "start")).unwrap().trim());
+    print_progress(run_command(&mut ctx.env.plugin("start")).unwrap().trim());
     // This case's own clients are in the network namespace that was removed.
     eventually_within(CHANGE_TIMEOUT, "the cluster's API answers again", async || {
         let running = ctx.env.virsh(&["list", "--name"])?;

@@ -1,10 +1,8 @@
 //! Pod networks that Helm installs.
 
-use std::path::Path;
-
 use seedbed_tests::fixtures::{cluster, pool, with};
 use seedbed_tests::objects::{condition, describe_conditions};
-use seedbed_tests::{Objects, TestContext};
+use seedbed_tests::{Objects, TestContext, run_command};
 use serde_json::json;
 
 use super::environment::{
@@ -18,11 +16,11 @@ const CLUSTER: &str = "flannel";
 /// condition of the cluster says so.
 pub async fn flannel_connects_nodes(ctx: TestContext) {
     let seed = seed_objects(&ctx);
-    load_images(&ctx);
     let workers = format!("{CLUSTER}-workers");
     let flannel = json!({"spec": {"cni": {"type": "Flannel"}}});
     seed.create(with(cluster(CLUSTER, "local"), &flannel)).await.unwrap();
     seed.create(pool(&workers, CLUSTER)).await.unwrap();
+    load_images(&ctx).await;
     wait_until_ready(&ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
     wait_until_ready(&ctx, CREATION_TIMEOUT, "NodePool", &workers).await;
     wait_for_addons(&ctx, "True", "flannel").await;
@@ -45,12 +43,24 @@ pub async fn flannel_connects_nodes(ctx: TestContext) {
     seed.wait_until_deleted(CHANGE_TIMEOUT, "NodePool", &workers).await;
 }
 
-/// Loads Flannel's images, as users do who do not reach its registry.
-fn load_images(ctx: &TestContext) {
-    let folder = std::env::var("SEEDBED_TEST_FLANNEL").expect("hack/test sets SEEDBED_TEST_FLANNEL");
-    for archive in std::fs::read_dir(Path::new(&folder).join("images")).unwrap() {
-        ctx.env.instance().load_images(&ctx.env.seed_cluster.settings, &archive.unwrap().path()).unwrap();
-    }
+/// Follows the advice of the condition, unless the nodes reach Flannel's registry.
+async fn load_images(ctx: &TestContext) {
+    wait_for(
+        ctx,
+        CREATION_TIMEOUT,
+        "Flannel runs, or the cluster names the command that loads it",
+        async || {
+            let cluster = seed_objects(ctx).get("DevCluster", CLUSTER).await;
+            let found = condition(&cluster, "AddonsReady").ok_or("no condition")?;
+            if found.status == "True" || found.message.contains("`kubectl seedbed addon load flannel`") {
+                Ok(())
+            } else {
+                Err(found.message)
+            }
+        },
+    )
+    .await;
+    run_command(ctx.env.plugin("addon").args(["load", "flannel"])).unwrap();
 }
 
 async fn wait_for_addons(ctx: &TestContext, status: &str, message: &str) {

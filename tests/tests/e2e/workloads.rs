@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::process::Command;
 
-use seedbed_seed::kubeconfig::{self, ContextSelection};
 use seedbed_tests::objects::describe_conditions;
 use seedbed_tests::{Objects, TestContext, run_command};
 use serde_json::{Value, json};
@@ -95,7 +94,7 @@ pub async fn users_kubectl_reaches_the_cluster(ctx: TestContext) {
 /// Returns kubectl for the cluster as users run it on this machine.
 pub fn users_kubectl(ctx: &TestContext) -> Command {
     let instance = ctx.env.instance();
-    kubeconfig::refresh(instance, &ctx.env.seed_cluster.settings, ContextSelection::Keep).unwrap();
+    run_command(ctx.env.plugin("contexts").env("KUBECONFIG", instance.kubeconfig())).unwrap();
     let mut kubectl = machine_command(instance.bin_dir().join("kubectl"));
     kubectl.env("KUBECONFIG", instance.kubeconfig()).args(["--context", "default-demo"]);
     kubectl
@@ -211,9 +210,7 @@ pub async fn ineffective_network_policy_is_reported(ctx: TestContext) {
     let cluster = seed.get("DevCluster", CLUSTER).await;
     let conditions = describe_conditions(&cluster);
     assert!(conditions.contains("NetworkPolicyEnforced=False"), "{}: {conditions}", name(&cluster));
-    let (instance, settings) = (ctx.env.instance(), &ctx.env.seed_cluster.settings);
-    let mut check = instance.command(settings, instance.bin_dir().join("kubectl-seedbed"));
-    let output = check.envs(instance.environment(settings)).args(["check", CLUSTER]).output().unwrap();
+    let output = ctx.env.plugin("check").arg(CLUSTER).output().unwrap();
     let found = String::from_utf8_lossy(&output.stdout);
     assert!(found.contains("NetworkPolicy default/deny-all"), "{found}");
     assert_eq!(output.status.code(), Some(1), "{found}");

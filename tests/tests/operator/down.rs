@@ -1,7 +1,5 @@
 //! `make down` after a reboot, when no process of the instance runs.
 
-use std::process::Command;
-
 use nix::sys::signal::Signal;
 use seedbed_seed::{DownOptions, NoProgress};
 use seedbed_tests::fixtures::{cluster, namespace_with_host, wait_until_capacity_blocked, with};
@@ -52,10 +50,6 @@ async fn retained_machine_survives_reboot(ctx: TestContext) {
     assert!(is_untouched().await, "`down` refused after it had deleted another cluster");
 
     objects.patch("DevCluster", "b", &json!({"spec": {"deletionPolicy": "Delete"}})).await.unwrap();
-    // This thread is in the instance's network, and a user's command is not.
-    let mut down = Command::new("nsenter");
-    down.arg(format!("--net=/proc/{}/ns/net", std::process::id())).arg(&ctx.env.programs.supervisor);
-    run_command(down.env("SEEDBED_STATE", instance.root()).args(["--instance", instance.name(), "down"]))
-        .unwrap();
+    run_command(&mut ctx.env.plugin("down")).unwrap();
     assert!(!instance.dir().exists());
 }

@@ -87,13 +87,10 @@ impl Benchmark {
             supervisor: program("kubectl-seedbed"),
             crds: Some(repository.join("crds/generated")),
             rbac: Some(repository.join("config/rbac")),
-            releases: Vec::new(),
-            machines: None,
-            kvm_record: None,
             simulator: Some(program("seedbed-simulator")),
             operator: Some(program("seedbed-operator")),
             operator_log_filter: Some(std::env::var("RUST_LOG").unwrap_or_else(|_| "warn".to_owned())),
-            start_at_boot: false,
+            ..UpOptions::default()
         };
         let seed_cluster = instance.up(&options, &mut NoProgress).unwrap();
         Self { sizes, seed_cluster, folder: out.to_owned(), log: RefCell::default() }

@@ -1,74 +1,83 @@
 //! The command `approve`: approves an upgrade that waits for manual approval.
 
-use seedbed_seed::{Instance, Kubectl, Outcome, ProgressReporter as _};
-use serde_json::Value;
+use kube::{
+    ResourceExt as _,
+    api::{Patch, PatchParams},
+};
+use seedbed_crds::{Approval, ClusterUpgrade, conditions::condition};
+use seedbed_seed::Outcome;
+use serde_json::json;
 
-use crate::{args::ApproveArgs, console::Console, error::Error};
+use crate::{
+    args::ApproveArgs,
+    console::Console,
+    error::Error,
+    objects::{HasState as _, Key},
+    seed_cluster::SeedCluster,
+};
 
 /// Approves the upgrade, unless it is already approved. Fails if the `DevCluster` has to approve it.
-pub(crate) fn approve(instance: &Instance, args: &ApproveArgs, console: &mut Console) -> Result<(), Error> {
-    let kubectl = Kubectl::new(instance, &instance.existing_settings()?);
-    let object = ["clusterupgrade", &args.name, "--namespace", &args.namespace];
-    let upgrade = kubectl.json("read the upgrade", &[&["get"][..], &object].concat())?;
-    let name = format!("{}/{}", args.namespace, args.name);
+pub(super) async fn approve(seed: &SeedCluster, args: &ApproveArgs, console: &Console) -> Result<(), Error> {
+    let api = seed.api::<ClusterUpgrade>();
+    let upgrade = api.get(&args.name).await.map_err(seed.failed("read the upgrade"))?;
+    let name = Key::of(&upgrade).qualified();
     let is_new =
         needs_approval(&upgrade).map_err(|reason| Error::NotApproved { upgrade: name.clone(), reason })?;
     if is_new {
-        let patch = r#"{"spec": {"approved": true}}"#;
-        let command = [&["patch"][..], &object, &["--type", "merge", "--patch", patch]].concat();
-        kubectl.run("approve the upgrade", &command)?;
+        let patch = Patch::Merge(json!({"spec": {"approved": true}}));
+        api.patch(&args.name, &PatchParams::default(), &patch)
+            .await
+            .map_err(seed.failed("approve the upgrade"))?;
     }
-    console.finish("approved", &Outcome::new(is_new, name));
+    console.print_outcome("approved", &Outcome::new(is_new, name));
     Ok(())
 }
 
 /// Returns true if the upgrade is not approved yet. Fails with the reason if it does not wait for an
 /// approval.
-fn needs_approval(upgrade: &Value) -> Result<bool, String> {
-    let (spec, status) = (&upgrade["spec"], &upgrade["status"]);
-    let version = spec["version"].as_str().unwrap_or_default();
-    let condition = |type_: &str| {
-        let conditions = status["conditions"].as_array().into_iter().flatten();
-        conditions.clone().find(|condition| condition["type"] == type_)
-    };
-    let is = |type_: &str, value: &str| condition(type_).is_some_and(|found| found["status"] == value);
-    if spec["dryRun"] == true {
+fn needs_approval(upgrade: &ClusterUpgrade) -> Result<bool, String> {
+    let (spec, state) = (&upgrade.spec, upgrade.state());
+    let version = &spec.version;
+    if spec.dry_run {
         return Err("spec.dryRun is true, so it changes nothing".to_owned());
     }
-    let owners = upgrade["metadata"]["ownerReferences"].as_array();
-    let is_generated = owners.into_iter().flatten().any(|owner| owner["kind"] == "DevCluster");
-    let cluster_decides = is_generated && spec["approval"].is_null();
-    if spec["approval"] != "Manual" && !cluster_decides {
+    let is_generated = upgrade.owner_references().iter().any(|owner| owner.kind == "DevCluster");
+    let cluster_decides = is_generated && spec.approval.is_none();
+    if spec.approval != Some(Approval::Manual) && !cluster_decides {
         return Err("spec.approval is not Manual, so it needs no approval".to_owned());
     }
-    if is("Succeeded", "True") {
+    if state.has(condition::SUCCEEDED, "True") {
         return Err(format!("it has completed, and the cluster runs {version}"));
     }
-    if is("PointOfNoReturnPassed", "True") {
+    if state.has(condition::POINT_OF_NO_RETURN_PASSED, "True") {
         return Err("it is already past its point of no return".to_owned());
     }
-    if let Some(rollback) = status.get("rollback") {
-        let reason = rollback["message"].as_str().unwrap_or_default();
-        return Err(format!("it is rolled back: {reason}; create another ClusterUpgrade"));
+    if let Some(rollback) = upgrade.status.as_ref().and_then(|status| status.rollback.as_ref()) {
+        return Err(format!("it is rolled back: {}; create another ClusterUpgrade", rollback.message));
     }
-    if spec["cancel"] == true || upgrade["metadata"].get("deletionTimestamp").is_some() {
+    if spec.cancel || upgrade.metadata.deletion_timestamp.is_some() {
         return Err("it is canceled; create another ClusterUpgrade".to_owned());
     }
-    let is_new = spec["approved"] != true;
-    if is_new && cluster_decides {
-        let cluster = spec["clusterRef"]["name"].as_str().unwrap_or_default();
+    if !spec.approved && cluster_decides {
+        let cluster = &spec.cluster_ref.name;
         return Err(format!(
             "the operator created it, so DevCluster {cluster} approves it: set spec.upgrade.approvedVersion there to {version}, in Git if that is where the object comes from"
         ));
     }
-    Ok(is_new)
+    Ok(!spec.approved)
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
-    use super::*;
+    fn needs_approval(upgrade: &Value) -> Result<bool, String> {
+        super::needs_approval(&serde_json::from_value(upgrade.clone()).unwrap())
+    }
+
+    fn condition(type_: &str, status: &str) -> Value {
+        json!(crate::objects::state_with("ClusterUpgrade", type_, status, "A", "").conditions[0])
+    }
 
     fn waiting() -> Value {
         json!({
@@ -78,7 +87,7 @@ mod tests {
                 "dryRun": false, "cancel": false,
             },
             "status": {"phase": "Waiting", "conditions": [
-                {"type": "Succeeded", "status": "Unknown"}, {"type": "PointOfNoReturnPassed", "status": "False"},
+                condition("Succeeded", "Unknown"), condition("PointOfNoReturnPassed", "False"),
             ]},
         })
     }
@@ -116,7 +125,7 @@ mod tests {
 
     #[test]
     fn rejects_upgrade_that_needs_no_approval() {
-        let ended = |type_: &str| json!([{"type": type_, "status": "True"}]);
+        let ended = |type_: &str| json!([condition(type_, "True")]);
         for (pointer, value, part) in [
             ("/spec/approval", json!("Automatic"), "spec.approval is not Manual"),
             ("/spec/dryRun", json!(true), "spec.dryRun is true"),
@@ -130,7 +139,8 @@ mod tests {
             assert!(reason.contains(part), "{reason}");
         }
         let mut rolled_back = waiting();
-        rolled_back["status"]["rollback"] = json!({"cause": "SoakFailed", "message": "not well for 180 s"});
+        rolled_back["status"]["rollback"] =
+            json!({"cause": "SoakFailed", "message": "not well for 180 s", "since": "2026-11-26T00:00:00Z"});
         let reason = needs_approval(&rolled_back).unwrap_err();
         assert!(reason.contains("rolled back") && reason.contains("not well for 180 s"), "{reason}");
         let mut being_deleted = waiting();

@@ -2,75 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
+use k8s_openapi::api::events::v1::Event;
+use seedbed_crds::{Condition, conditions::condition};
 
-const RELEASE: &str = "KubernetesRelease";
-
-/// Identifies an object of the seed cluster.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Key {
-    pub(crate) kind: String,
-    pub(crate) namespace: String,
-    pub(crate) name: String,
-}
-
-impl Key {
-    /// Returns the key of a `KubernetesRelease`.
-    pub(crate) fn release(version: &str) -> Self {
-        Self { kind: RELEASE.to_owned(), namespace: String::new(), name: version.to_owned() }
-    }
-
-    pub(super) fn is_release(&self) -> bool {
-        self.kind == RELEASE
-    }
-
-    /// Returns the kubectl arguments for the object.
-    pub(crate) fn for_kubectl(&self) -> String {
-        let kind = self.kind.to_lowercase();
-        match self.namespace.as_str() {
-            "" | "default" => format!("{kind}/{}", self.name),
-            namespace => format!("{kind}/{} --namespace {namespace}", self.name),
-        }
-    }
-}
-
-pub(crate) fn key_of(object: &Value) -> Key {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    Key {
-        kind: text(&object["kind"]),
-        namespace: text(&object["metadata"]["namespace"]),
-        name: text(&object["metadata"]["name"]),
-    }
-}
-
-/// A condition of an object's status.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Condition<'a> {
-    pub(crate) type_: &'a str,
-    pub(crate) status: &'a str,
-    pub(crate) reason: &'a str,
-    pub(crate) message: &'a str,
-}
-
-fn conditions(object: &Value) -> impl Iterator<Item = Condition<'_>> {
-    let list = object["status"]["conditions"].as_array().map_or(&[][..], Vec::as_slice);
-    list.iter().map(|found| Condition {
-        type_: found["type"].as_str().unwrap_or_default(),
-        status: found["status"].as_str().unwrap_or_default(),
-        reason: found["reason"].as_str().unwrap_or_default(),
-        message: found["message"].as_str().unwrap_or_default(),
-    })
-}
-
-pub(crate) fn condition<'a>(object: &'a Value, type_: &str) -> Option<Condition<'a>> {
-    conditions(object).find(|condition| condition.type_ == type_)
-}
-
-/// Returns true if the object is ready, and its status belongs to the current spec.
-pub(crate) fn is_ready(object: &Value) -> bool {
-    object["status"]["observedGeneration"] == object["metadata"]["generation"]
-        && condition(object, "Ready").is_some_and(|ready| ready.status == "True")
-}
+use crate::objects::{Key, State};
 
 /// A line to print.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,6 +13,8 @@ pub(super) struct Line {
     /// The object's name.
     pub(super) object: String,
     pub(super) text: String,
+    /// Whether the user should still see it later: a result or a problem, and not a step on the way.
+    pub(super) is_milestone: bool,
 }
 
 /// The last known conditions of all objects, and the messages that were printed.
@@ -89,61 +26,74 @@ pub(super) struct ConditionLog {
 
 impl ConditionLog {
     /// Returns the lines to print for a new state of an object.
-    pub(super) fn lines_for(&mut self, object: &Value) -> Vec<Line> {
-        if object["kind"] == "Event" {
-            return self.warning(object).into_iter().collect();
-        }
-        let key = key_of(object);
-        let first = !self.last_seen.contains_key(&key);
+    pub(super) fn lines_for(&mut self, object: &State) -> Vec<Line> {
+        let key = &object.key;
+        let first = !self.last_seen.contains_key(key);
         let last_seen = self.last_seen.entry(key.clone()).or_default();
         let mut texts = Vec::new();
-        for condition in conditions(object) {
-            let current = (condition.status.to_owned(), condition.reason.to_owned());
-            if last_seen.insert(condition.type_.to_owned(), current.clone()) == Some(current) {
+        for condition in &object.conditions {
+            let current = (condition.status.clone(), condition.reason.clone());
+            if last_seen.insert(condition.type_.clone(), current.clone()) == Some(current) {
                 continue;
             }
             // Conditions that are not true yet when an object first appears are not changes.
             if !first || condition.status == "True" {
-                texts.extend(describe(&key, condition));
+                texts.extend(describe(key, condition).map(|text| (text, is_milestone(key, condition))));
             }
         }
-        texts.into_iter().filter_map(|text| self.deduplicated(&key.name, text)).collect()
+        texts
+            .into_iter()
+            .filter_map(|(text, is_milestone)| self.deduplicated(&key.name, text, is_milestone))
+            .collect()
     }
 
     /// Removes a deleted object and returns the line to print.
     pub(super) fn remove(&mut self, key: &Key) -> Option<Line> {
         self.last_seen.remove(key)?;
         self.printed.retain(|(object, _)| *object != key.name);
-        Some(Line { object: key.name.clone(), text: "deleted".to_owned() })
+        Some(Line { object: key.name.clone(), text: "deleted".to_owned(), is_milestone: true })
     }
 
     /// Returns the line for a warning event, unless a condition has the same reason.
-    fn warning(&mut self, event: &Value) -> Option<Line> {
-        if event["type"] != "Warning" {
-            return None;
-        }
-        let object = event["regarding"]["name"].as_str()?;
-        let note = event["note"].as_str()?;
-        let reason = event["reason"].as_str().unwrap_or_default();
+    pub(super) fn warning(&mut self, event: &Event) -> Option<Line> {
+        let reason = event.reason.as_deref().unwrap_or_default();
         let is_known = self.last_seen.values().flat_map(BTreeMap::values).any(|(_, seen)| seen == reason);
-        if is_known {
+        if is_known || event.type_.as_deref() != Some("Warning") {
             return None;
         }
-        self.deduplicated(object, format!("warning, {reason}: {note}"))
+        let object = event.regarding.as_ref()?.name.as_ref()?;
+        self.deduplicated(object, format!("warning, {reason}: {}", event.note.as_ref()?), true)
     }
 
-    fn deduplicated(&mut self, object: &str, text: String) -> Option<Line> {
-        self.printed
-            .insert((object.to_owned(), text.clone()))
-            .then(|| Line { object: object.to_owned(), text })
+    fn deduplicated(&mut self, object: &str, text: String, is_milestone: bool) -> Option<Line> {
+        self.printed.insert((object.to_owned(), text.clone())).then(|| Line {
+            object: object.to_owned(),
+            text,
+            is_milestone,
+        })
     }
 }
 
+fn is_milestone(key: &Key, found: &Condition) -> bool {
+    match found.type_.as_str() {
+        condition::READY => key.kind == "DevMachine",
+        condition::ADDONS_READY => found.status == "True",
+        condition::STALLED => true,
+        _ => {
+            MULTILINE_REASONS.contains(&found.reason.as_str())
+                || WAITING_REASONS.contains(&found.reason.as_str())
+        }
+    }
+}
+
+/// Reasons that can last until the user acts, although the object is not stalled.
+const WAITING_REASONS: [&str; 2] = ["InsufficientCapacity", "HostUnreachable"];
+
 /// Returns the text for a condition. Returns `None` if it has no information yet, or only repeats that of
 /// another condition or object.
-fn describe(key: &Key, condition: Condition) -> Option<String> {
-    let Condition { type_, status, reason, message } = condition;
-    match type_ {
+fn describe(key: &Key, condition: &Condition) -> Option<String> {
+    let Condition { type_, status, reason, message, .. } = condition;
+    match type_.as_str() {
         "Reconciling" | "UpToDate" | "SpecValid" | "NetworkPolicyEnforced" => return None,
         "Stalled" | "Ready" if status != "True" => return None,
         // The machine's own condition has the same message.
@@ -151,7 +101,8 @@ fn describe(key: &Key, condition: Condition) -> Option<String> {
         _ if reason == "NotObserved" => return None,
         _ => {}
     }
-    let message = if MULTILINE_REASONS.contains(&reason) { message.to_owned() } else { truncate(message) };
+    let message =
+        if MULTILINE_REASONS.contains(&reason.as_str()) { message.clone() } else { truncate(message) };
     let suffix = if message.is_empty() { String::new() } else { format!(": {message}") };
     Some(if status == "True" { format!("{type_}{suffix}") } else { format!("{reason}{suffix}") })
 }
@@ -173,30 +124,22 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::objects::state_with;
 
-    fn machine(type_: &str, status: &str, reason: &str, message: &str) -> Value {
-        json!({
-            "kind": "DevMachine",
-            "metadata": {"namespace": "default", "name": "demo-cp-0", "generation": 1},
-            "status": {"observedGeneration": 1, "conditions": [
-                {"type": type_, "status": status, "reason": reason, "message": message},
-            ]},
-        })
+    fn machine(type_: &str, status: &str, reason: &str, message: &str) -> State {
+        state_with("DevMachine", type_, status, reason, message)
     }
 
     /// Returns a log that knows a machine and a cluster without conditions.
     fn log_with_known_objects() -> ConditionLog {
         let mut log = ConditionLog::default();
-        log.lines_for(
-            &json!({"kind": "DevMachine", "metadata": {"namespace": "default", "name": "demo-cp-0"}}),
-        );
-        log.lines_for(
-            &json!({"kind": "DevCluster", "metadata": {"namespace": "default", "name": "demo-cp-0"}}),
-        );
+        for kind in ["DevMachine", "DevCluster"] {
+            log.lines_for(&State { conditions: Vec::new(), ..state_with(kind, "", "", "", "") });
+        }
         log
     }
 
-    fn texts(log: &mut ConditionLog, object: &Value) -> Vec<String> {
+    fn texts(log: &mut ConditionLog, object: &State) -> Vec<String> {
         log.lines_for(object).into_iter().map(|line| line.text).collect()
     }
 
@@ -224,7 +167,7 @@ mod tests {
         );
         let mut cluster =
             machine("ControlPlaneReady", "False", "Bootstrapping", "machine demo-cp-0: kubeadm is running");
-        cluster["kind"] = json!("DevCluster");
+        cluster.key.kind = "DevCluster".to_owned();
         assert!(
             texts(&mut log_with_known_objects(), &cluster).is_empty(),
             "the machine has the same message"
@@ -259,17 +202,19 @@ mod tests {
     #[test]
     fn shows_warnings_that_no_condition_covers() {
         let mut log = log_with_known_objects();
-        let event = |reason: &str| json!({"kind": "Event", "type": "Warning", "reason": reason, "note": "n", "regarding": {"name": "demo-cp-0"}});
+        let event = |reason: &str| {
+            let event = json!({"metadata": {}, "type": "Warning", "reason": reason, "note": "n", "regarding": {"name": "demo-cp-0"}});
+            serde_json::from_value(event).unwrap()
+        };
         log.lines_for(&machine("Bootstrapped", "False", "BootstrapFailed", "kubeadm: n"));
-        assert!(texts(&mut log, &event("BootstrapFailed")).is_empty());
-        assert_eq!(texts(&mut log, &event("StepFailed")), ["warning, StepFailed: n"]);
+        assert_eq!(log.warning(&event("BootstrapFailed")), None);
+        assert_eq!(log.warning(&event("StepFailed")).unwrap().text, "warning, StepFailed: n");
     }
 
     #[test]
-    fn outdated_status_is_not_ready() {
-        let mut object = machine("Ready", "True", "AsExpected", "");
-        assert!(is_ready(&object));
-        object["metadata"]["generation"] = json!(2);
-        assert!(!is_ready(&object));
+    fn listed_reasons_exist() {
+        for reason in MULTILINE_REASONS.iter().chain(&WAITING_REASONS) {
+            assert!(seedbed_crds::conditions::Reason::of(reason).is_some(), "{reason}");
+        }
     }
 }

@@ -1,0 +1,92 @@
+//! The command `addon load`: makes the images of add-ons available to all clusters of an instance.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::{
+    Api, Client, ResourceExt as _,
+    api::{DeleteParams, ListParams},
+};
+use seedbed_crds::DevCluster;
+use seedbed_seed::{Instance, Outcome};
+
+use crate::{bundled, console::Console, error::Error, objects::Key, script, seed_cluster::SeedCluster};
+
+/// Downloads or builds the images of these add-ons, and loads them.
+pub(super) async fn load(instance: &Instance, names: &[String], console: &Console) -> Result<(), Error> {
+    let (settings, seed) = (instance.existing_settings()?, SeedCluster::of_instance(instance)?);
+    let files = bundled::extract_temporarily()?;
+    console.go_live();
+    for name in names {
+        let dir = script::run_recipe(files.path(), "addon-images", &[name], console)?;
+        let loaded = instance.load_archives(&settings, &dir.join("images"))?;
+        console.print_outcome("loaded", &Outcome::new(!loaded.is_empty(), format!("the images of {name}")));
+        retry_pulls(&seed, &loaded, console).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the pods that have failed to pull these images. Their controllers create them again, and so do not wait for the next attempt
+/// of the kubelet, which can take five minutes.
+pub(super) async fn retry_pulls(
+    seed: &SeedCluster,
+    images: &[String],
+    console: &Console,
+) -> Result<(), Error> {
+    if images.is_empty() {
+        return Ok(());
+    }
+    for cluster in seed.list::<DevCluster>().await? {
+        let Some(child) = seed.child(&cluster).await? else { continue };
+        // A cluster that does not answer, such as a halted one, tries again when it runs.
+        if let Err(error) = delete_waiting_pods(child, images).await {
+            console.activity(
+                "addons",
+                &format!("{} will find the images later: {error}", Key::of(&cluster).qualified()),
+            );
+        }
+    }
+    Ok(())
+}
+
+async fn delete_waiting_pods(child: Client, images: &[String]) -> Result<(), kube::Error> {
+    let pending =
+        Api::<Pod>::all(child.clone()).list(&ListParams::default().fields("status.phase=Pending")).await?;
+    for pod in pending.iter().filter(|pod| waits_for(pod, images)) {
+        let pods = Api::<Pod>::namespaced(child.clone(), &pod.namespace().unwrap_or_default());
+        pods.delete(&pod.name_any(), &DeleteParams::default()).await?;
+    }
+    Ok(())
+}
+
+fn waits_for(pod: &Pod, images: &[String]) -> bool {
+    let mut containers = pod
+        .status
+        .iter()
+        .flat_map(|pod| pod.init_container_statuses.iter().chain(&pod.container_statuses).flatten());
+    pod.owner_references().iter().any(|owner| owner.controller == Some(true))
+        && containers.any(|container| {
+            let reason = container.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref());
+            // Charts can leave docker.io out.
+            matches!(reason, Some("ErrImagePull" | "ImagePullBackOff"))
+                && images.iter().any(|image| image.ends_with(&container.image))
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_pods_that_come_back_are_deleted() {
+        let is_deleted = |controller: bool, image: &str| {
+            let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": "a", "uid": "1", "controller": controller});
+            let container =
+                json!({"name": "a", "image": image, "state": {"waiting": {"reason": "ImagePullBackOff"}}});
+            let pod = json!({"metadata": {"ownerReferences": [owner]}, "status": {"containerStatuses": [container]}});
+            waits_for(&serde_json::from_value(pod).unwrap(), &["docker.io/rancher/a:1".to_owned()])
+        };
+        assert!(is_deleted(true, "rancher/a:1"));
+        assert!(!is_deleted(false, "rancher/a:1") && !is_deleted(true, "web:dev"));
+    }
+}

@@ -1,0 +1,145 @@
+//! The command `contexts`: gives kubectl a context for each cluster.
+
+use std::{
+    fs,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+};
+
+use seedbed_crds::DevCluster;
+use seedbed_seed::{
+    DEFAULT_NAME, Instance, Outcome,
+    kubeconfig::{self, ClusterAccess, ContextSelection},
+};
+
+use crate::{
+    args::ContextsArgs,
+    console::Console,
+    error::Error,
+    seed_cluster::SeedCluster,
+    user_kubeconfig::{self, Contexts},
+};
+
+/// Adds, updates or removes the contexts. `file` is the value of `--kubeconfig`.
+pub(super) async fn contexts(
+    seed: &SeedCluster,
+    args: &ContextsArgs,
+    file: Option<&Path>,
+    console: &Console,
+) -> Result<(), Error> {
+    let file = file.map_or_else(user_kubeconfig::default_path, |file| Some(file.to_owned()));
+    let file = file.filter(|file| Instance::of_kubeconfig(file).is_none());
+    let file = seed.instance.as_ref().and_then(linked_file).or(file);
+    if args.remove {
+        if let Some(file) = &file {
+            remove(&seed.address, file, console)?;
+        }
+        return seed.instance.as_ref().map_or(Ok(()), |instance| link(instance, None));
+    }
+    let names = match (&seed.instance, &file) {
+        (Some(instance), _) => {
+            link(instance, file.as_deref())?;
+            refresh(seed, ContextSelection::Keep, Some(console)).await?
+        }
+        (None, Some(file)) => {
+            let wanted = children(seed).await?;
+            write(&Contexts { seed: &seed.address, wanted: &wanted, select: None }, file, Some(console))?
+        }
+        (None, None) => {
+            return Err(Error::unexpected(
+                "KUBECONFIG",
+                "only the file of an instance",
+                "a file of yours: use --kubeconfig",
+            ));
+        }
+    };
+    let file = file.or_else(|| seed.instance.as_ref().map(Instance::kubeconfig)).unwrap_or_default();
+    console.print_step(
+        "contexts",
+        &format!(
+            "{} has {}",
+            file.display(),
+            if names.is_empty() { "none".to_owned() } else { names.join(", ") }
+        ),
+    );
+    Ok(())
+}
+
+/// Updates the instance's kubeconfig with the clusters that exist now, and the user's kubeconfig if it has the instance's contexts.
+/// Returns the names of the contexts.
+pub(super) async fn refresh(
+    seed: &SeedCluster,
+    current: ContextSelection<'_>,
+    console: Option<&Console>,
+) -> Result<Vec<String>, Error> {
+    let Some(instance) = &seed.instance else { return Ok(Vec::new()) };
+    // `--namespace` must not hide the other clusters, whose contexts would be removed.
+    let children = children(&SeedCluster::of_instance(instance)?).await?;
+    kubeconfig::write_children(instance, &children, current)?;
+    let mut wanted = [vec![kubeconfig::read_seed(instance)?.0], children].concat();
+    let Some(file) = linked_file(instance) else {
+        return Ok(wanted.into_iter().map(|access| access.context).collect());
+    };
+    for access in &mut wanted {
+        access.context = name_for_user(instance, &access.context);
+    }
+    let select =
+        if let ContextSelection::Set(name) = current { Some(name_for_user(instance, name)) } else { None };
+    write(&Contexts { seed: &seed.address, wanted: &wanted, select: select.as_deref() }, &file, console)
+}
+
+/// Returns the name of a context in the user's kubeconfig, which can have those of several instances.
+pub(super) fn name_for_user(instance: &Instance, context: &str) -> String {
+    if instance.name() == DEFAULT_NAME { context.to_owned() } else { format!("{instance}-{context}") }
+}
+
+async fn children(seed: &SeedCluster) -> Result<Vec<ClusterAccess>, Error> {
+    let mut children = Vec::new();
+    for cluster in seed.list::<DevCluster>().await? {
+        children.extend(seed.access(&cluster).await?);
+    }
+    Ok(children)
+}
+
+fn write(contexts: &Contexts, file: &Path, console: Option<&Console>) -> Result<Vec<String>, Error> {
+    let taken = contexts.write(file)?;
+    for (name, console) in taken.iter().filter_map(|name| Some((name, console?))) {
+        let text = format!(
+            "left the context {name} alone, which belongs to another cluster; rename it and run `kubectl seedbed contexts`"
+        );
+        console.print_step("contexts", &text);
+    }
+    Ok(contexts
+        .wanted
+        .iter()
+        .map(|access| access.context.clone())
+        .filter(|name| !taken.contains(name))
+        .collect())
+}
+
+/// Removes the contexts of the seed cluster at this address from the file.
+pub(super) fn remove(seed: &str, file: &Path, console: &Console) -> Result<(), Error> {
+    Contexts { seed, wanted: &[], select: None }.write(file)?;
+    console.print_outcome("contexts", &Outcome::Changed(format!("removed from {}", file.display())));
+    Ok(())
+}
+
+/// Returns the user's kubeconfig that has the instance's contexts.
+pub(super) fn linked_file(instance: &Instance) -> Option<PathBuf> {
+    fs::read_link(link_path(instance)).ok()
+}
+
+/// Records which kubeconfig of the user has the instance's contexts, before they are written.
+pub(super) fn link(instance: &Instance, file: Option<&Path>) -> Result<(), Error> {
+    let link = link_path(instance);
+    let result = match (file, linked_file(instance)) {
+        (Some(file), None) => std::path::absolute(file).and_then(|file| symlink(file, &link)),
+        (None, Some(_)) => fs::remove_file(&link),
+        _ => Ok(()),
+    };
+    result.map_err(Error::file("change", link))
+}
+
+fn link_path(instance: &Instance) -> PathBuf {
+    instance.user_dir().join("linked-kubeconfig")
+}

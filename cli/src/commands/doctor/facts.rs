@@ -1,0 +1,116 @@
+//! Reads what `doctor` needs to know about this machine. That needs no root.
+
+use std::{
+    env, fs,
+    net::Ipv4Addr,
+    path::{Path, PathBuf},
+};
+
+use ipnet::Ipv4Net;
+use nix::sys::statvfs::statvfs;
+use seedbed_seed::{Instance, LibvirtMode, MachineType, dns};
+
+use crate::{args::HostArgs, error::Error};
+
+/// What the machine has. `None` stands for what could not be read.
+#[derive(Clone, Debug)]
+pub(super) struct Facts {
+    pub(super) mode: LibvirtMode,
+    pub(super) machines: Option<MachineType>,
+    /// The instance's addresses, if it exists.
+    pub(super) range: Option<Ipv4Net>,
+    pub(super) kvm: Kvm,
+    pub(super) memory_bytes: Option<u64>,
+    /// The directories of the instance and of the cache, with their free bytes.
+    pub(super) free_space: Vec<(PathBuf, u64)>,
+    /// The names of running firewalls, and of Docker, which has rules of its own.
+    pub(super) firewalls: Vec<&'static str>,
+    /// Destinations and their interfaces.
+    pub(super) routes: Vec<(Ipv4Net, String)>,
+    /// `max_user_instances` and `max_user_watches`.
+    pub(super) inotify: Option<(u64, u64)>,
+    pub(super) uses_resolved: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kvm {
+    Present,
+    /// The processor supports it, but `/dev/kvm` does not exist.
+    NoDevice,
+    Unsupported,
+}
+
+impl Facts {
+    pub(super) fn read(instance: &Instance, args: &HostArgs) -> Result<Self, Error> {
+        let settings = instance.settings()?;
+        let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
+        let exists = |path: &str| Path::new(path).exists();
+        let inotify = |name: &str| read(&format!("/proc/sys/fs/inotify/max_user_{name}")).trim().parse().ok();
+        let kvm = if exists("/dev/kvm") {
+            Kvm::Present
+        } else if read("/proc/cpuinfo").split_whitespace().any(|flag| flag == "vmx" || flag == "svm") {
+            Kvm::NoDevice
+        } else {
+            Kvm::Unsupported
+        };
+        let firewalls = [
+            ("firewalld", exists("/run/firewalld")),
+            ("ufw", read("/etc/ufw/ufw.conf").lines().any(|line| line == "ENABLED=yes")),
+            ("Docker", exists("/sys/class/net/docker0")),
+        ];
+        let cache = ["SEEDBED_CACHE", "XDG_CACHE_HOME", "HOME"]
+            .iter()
+            .filter_map(env::var_os)
+            .find(|dir| !dir.is_empty());
+        Ok(Self {
+            mode: settings.as_ref().map(|found| found.mode).or(args.libvirt).unwrap_or_default(),
+            machines: settings
+                .as_ref()
+                .and_then(|found| Some(found.machines.as_ref()?.type_))
+                .or(args.machines),
+            range: settings.and_then(|found| found.node_address_range().parse().ok()),
+            kvm,
+            memory_bytes: memory_bytes(&read("/proc/meminfo")),
+            free_space: [instance.dir()]
+                .into_iter()
+                .chain(cache.map(PathBuf::from))
+                .filter_map(free_space)
+                .collect(),
+            firewalls: firewalls.into_iter().filter_map(|(name, runs)| runs.then_some(name)).collect(),
+            routes: read("/proc/net/route").lines().filter_map(route).collect(),
+            inotify: inotify("instances").zip(inotify("watches")),
+            uses_resolved: dns::uses_resolved(),
+        })
+    }
+}
+
+fn memory_bytes(meminfo: &str) -> Option<u64> {
+    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    Some(line.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+}
+
+fn free_space(dir: PathBuf) -> Option<(PathBuf, u64)> {
+    let found = dir.ancestors().find_map(|existing| statvfs(existing).ok())?;
+    Some((dir, found.blocks_available().saturating_mul(found.fragment_size())))
+}
+
+/// Parses a line of `/proc/net/route`, whose addresses are hexadecimal numbers in the processor's byte order.
+fn route(line: &str) -> Option<(Ipv4Net, String)> {
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let address =
+        |index: usize| Some(Ipv4Addr::from(u32::from_str_radix(fields.get(index)?, 16).ok()?.to_ne_bytes()));
+    Some((Ipv4Net::with_netmask(address(1)?, address(7)?).ok()?, (*fields.first()?).to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_files_of_the_kernel() {
+        let line = "tun0\t0000400A\t00000000\t0001\t0\t0\t0\t0000FCFF\t0\t0\t0";
+        assert_eq!(route(line), Some(("10.64.0.0/14".parse().unwrap(), "tun0".to_owned())));
+        assert_eq!(route("Iface\tDestination\tGateway\tFlags\tRefCnt\tUse\tMetric\tMask"), None);
+        assert_eq!(memory_bytes("MemTotal:        2048 kB\nMemFree: 1 kB\n"), Some(2 << 20));
+    }
+}

@@ -1,0 +1,267 @@
+//! Judges the facts about a machine. Each finding that is not `Ok` ends with its remedy.
+
+use ipnet::Ipv4Net;
+use seedbed_planner::ipam::overlaps;
+use seedbed_seed::{LibvirtMode, MachineType, address_ranges};
+
+use super::facts::{Facts, Kvm};
+
+const GIB: u64 = 1 << 30;
+/// The sample's machines, and what the host keeps for itself.
+const MIN_MEMORY_GIB: u64 = 7;
+/// A release with its images, or the disks of the sample.
+const MIN_FREE_GIB: u64 = 12;
+/// What the guest image sets.
+const GUEST_INOTIFY: (u64, u64) = (8192, 524_288);
+/// The default of Linux. libvirt, its DNS servers and the seed each need instances.
+const MIN_INOTIFY_INSTANCES: u64 = 128;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Level {
+    Ok,
+    /// Seedbed works around it.
+    Note,
+    /// Something may fail later.
+    Warning,
+    /// `up` cannot succeed.
+    Error,
+}
+
+impl Level {
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Ok => "ok",
+            Self::Note => "note",
+            Self::Warning => "warning",
+            Self::Error => "error",
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Finding {
+    pub(super) level: Level,
+    pub(super) topic: &'static str,
+    pub(super) text: String,
+}
+
+pub(super) fn all(facts: &Facts) -> Vec<Finding> {
+    let mut findings = vec![("disk", disk(facts))];
+    // Simulated machines need nothing else.
+    if facts.mode != LibvirtMode::None {
+        findings.extend([
+            ("KVM", kvm(facts)),
+            ("memory", memory(facts)),
+            ("firewall", firewall(facts)),
+            ("addresses", addresses(facts)),
+            ("inotify", inotify(facts)),
+            ("resolver", resolver(facts)),
+        ]);
+    }
+    findings.into_iter().map(|(topic, (level, text))| Finding { level, topic, text }).collect()
+}
+
+fn kvm(facts: &Facts) -> (Level, String) {
+    let problem = match facts.kvm {
+        Kvm::Present => {
+            return (Level::Ok, "/dev/kvm exists; `up` boots a guest to see whether it works".to_owned());
+        }
+        Kvm::NoDevice => {
+            "there is no /dev/kvm. For virtual machines, run\nsudo modprobe kvm_intel || sudo modprobe kvm_amd"
+        }
+        Kvm::Unsupported => {
+            "the processor offers no virtualization. For virtual machines, enable VT-x or AMD-V in the firmware, or nested virtualization in the hypervisor"
+        }
+    };
+    match facts.machines {
+        Some(MachineType::Kvm) => (Level::Error, problem.to_owned()),
+        _ => (Level::Note, format!("nodes are containers or emulated, because {problem}")),
+    }
+}
+
+fn memory(facts: &Facts) -> (Level, String) {
+    match facts.memory_bytes.map(|bytes| bytes / GIB) {
+        None => (Level::Note, "cannot read /proc/meminfo".to_owned()),
+        Some(found) if found < MIN_MEMORY_GIB => (
+            Level::Warning,
+            format!(
+                "{found} GiB, and the sample cluster needs {MIN_MEMORY_GIB}. Use `up --no-sample`, and create a cluster of one machine"
+            ),
+        ),
+        Some(found) => (Level::Ok, format!("{found} GiB")),
+    }
+}
+
+fn disk(facts: &Facts) -> (Level, String) {
+    let Some((dir, free)) = facts.free_space.iter().min_by_key(|(_, free)| free) else {
+        return (Level::Note, "cannot read the free space".to_owned());
+    };
+    let found = format!("{} GiB are free for {}", free / GIB, dir.display());
+    if free / GIB >= MIN_FREE_GIB {
+        return (Level::Ok, found);
+    }
+    let remedy = "Free some space, or set SEEDBED_STATE and SEEDBED_CACHE to directories on another disk";
+    (Level::Warning, format!("{found}, and the sample cluster needs {MIN_FREE_GIB}. {remedy}"))
+}
+
+fn firewall(facts: &Facts) -> (Level, String) {
+    let (runs, all) = (|name| facts.firewalls.contains(&name), facts.firewalls.join(" and "));
+    if facts.firewalls.is_empty() {
+        return (Level::Ok, "neither firewalld, ufw nor Docker runs".to_owned());
+    }
+    if facts.mode != LibvirtMode::System {
+        return (Level::Ok, format!("the rules of {all} do not reach the instance's network namespace"));
+    }
+    let mut remedies = Vec::new();
+    if runs("ufw") {
+        remedies.push("ufw keeps nodes from the registry. Run\nsudo ufw allow to 198.18.1.0/24");
+    }
+    if runs("ufw") || runs("Docker") {
+        remedies.push("libvirt's nftables rules lose against those of ufw and Docker. Set this in /etc/libvirt/network.conf:\nfirewall_backend = \"iptables\"");
+    }
+    if remedies.is_empty() {
+        return (Level::Ok, "`up` lets nodes reach the registry through firewalld".to_owned());
+    }
+    (Level::Warning, remedies.join("\n"))
+}
+
+fn addresses(facts: &Facts) -> (Level, String) {
+    // A VPN can replace the default route by two halves. Interfaces of instances and their clusters have these prefixes.
+    let is_foreign = |(to, interface): &&(Ipv4Net, String)| {
+        to.prefix_len() >= 8 && !interface.starts_with("seedbed-") && !interface.starts_with("sb")
+    };
+    let conflict =
+        |range: &Ipv4Net| facts.routes.iter().filter(is_foreign).find(|(to, _)| overlaps(to, range));
+    let ranges: Vec<Ipv4Net> = match facts.range {
+        Some(range) => vec![range],
+        None => address_ranges().filter_map(|range| range.parse().ok()).collect(),
+    };
+    if ranges.iter().all(|range| conflict(range).is_some())
+        && let Some((to, interface)) = ranges.first().and_then(conflict)
+    {
+        return match facts.range {
+            Some(range) => (
+                Level::Warning,
+                format!(
+                    "the instance has {range}, and {interface} has a route to {to}. After `down`, `up` chooses another range"
+                ),
+            ),
+            None => (
+                Level::Error,
+                format!(
+                    "{interface} has a route to {to}, and no range from 10.64.0.0 to 10.127.255.255 is free. Disconnect it during `up`"
+                ),
+            ),
+        };
+    }
+    if let Some((to, interface)) = "198.18.0.0/22".parse().ok().as_ref().and_then(conflict) {
+        return (
+            Level::Warning,
+            format!(
+                "{interface} has a route to {to}, and instances use 198.18.0.0/22. Exclude that range in its program"
+            ),
+        );
+    }
+    (Level::Ok, "no route of this machine is in the way".to_owned())
+}
+
+fn inotify(facts: &Facts) -> (Level, String) {
+    let Some((instances, watches)) = facts.inotify else {
+        return (Level::Note, "cannot read /proc/sys/fs/inotify".to_owned());
+    };
+    let found = format!("{instances} instances and {watches} watches");
+    let (wanted_instances, wanted_watches) = GUEST_INOTIFY;
+    let remedy = format!(
+        "printf 'fs.inotify.max_user_instances = {wanted_instances}\\nfs.inotify.max_user_watches = {wanted_watches}\\n' | sudo tee /etc/sysctl.d/90-seedbed.conf && sudo sysctl --system"
+    );
+    let has_containers =
+        facts.machines.map_or(facts.kvm != Kvm::Present, |type_| type_ == MachineType::Container);
+    if instances < MIN_INOTIFY_INSTANCES {
+        (Level::Warning, format!("{found} are too few. Run\n{remedy}"))
+    } else if has_containers && (instances < wanted_instances || watches < wanted_watches) {
+        (
+            Level::Note,
+            format!(
+                "{found}. Container machines raise these limits until the next boot. To set them yourself, run\n{remedy}"
+            ),
+        )
+    } else {
+        (Level::Ok, found)
+    }
+}
+
+fn resolver(facts: &Facts) -> (Level, String) {
+    if facts.uses_resolved {
+        return (Level::Ok, "systemd-resolved finds all names of clusters".to_owned());
+    }
+    let text = "the names of nodes, Ingresses and HTTPRoutes go to /etc/hosts. For wildcards too, use systemd-resolved";
+    (Level::Note, text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn laptop() -> Facts {
+        Facts {
+            mode: LibvirtMode::Namespace,
+            machines: None,
+            range: None,
+            kvm: Kvm::Present,
+            memory_bytes: Some(16 * GIB),
+            free_space: vec![("/var/lib/seedbed/default".into(), 100 * GIB)],
+            firewalls: vec!["ufw", "Docker"],
+            routes: routes("0.0.0.0/1"),
+            inotify: Some((128, 65_536)),
+            uses_resolved: true,
+        }
+    }
+
+    fn routes(to: &str) -> Vec<(Ipv4Net, String)> {
+        vec![
+            ("10.64.0.0/16".parse().unwrap(), "seedbed-0".to_owned()),
+            (to.parse().unwrap(), "tun0".to_owned()),
+        ]
+    }
+
+    #[test]
+    fn each_problem_has_one_finding_with_its_remedy() {
+        assert!(all(&laptop()).iter().all(|finding| finding.level == Level::Ok));
+        let own = "10.64.0.0/16".parse().ok();
+        for (facts, level, remedy) in [
+            (
+                Facts { kvm: Kvm::NoDevice, machines: Some(MachineType::Kvm), ..laptop() },
+                Level::Error,
+                "modprobe",
+            ),
+            (
+                Facts { kvm: Kvm::Unsupported, inotify: Some(GUEST_INOTIFY), ..laptop() },
+                Level::Note,
+                "firmware",
+            ),
+            (Facts { memory_bytes: Some(4 * GIB), ..laptop() }, Level::Warning, "--no-sample"),
+            (
+                Facts { free_space: vec![("/home/me".into(), GIB)], ..laptop() },
+                Level::Warning,
+                "SEEDBED_CACHE",
+            ),
+            (Facts { mode: LibvirtMode::System, ..laptop() }, Level::Warning, "sudo ufw allow"),
+            (Facts { routes: routes("10.0.0.0/8"), ..laptop() }, Level::Error, "Disconnect"),
+            (
+                Facts { routes: routes("10.64.3.0/24"), range: own, ..laptop() },
+                Level::Warning,
+                "another range",
+            ),
+            (Facts { routes: routes("198.18.0.0/15"), ..laptop() }, Level::Warning, "Exclude"),
+            (Facts { inotify: Some((16, 8192)), ..laptop() }, Level::Warning, "sysctl.d"),
+            (Facts { uses_resolved: false, ..laptop() }, Level::Note, "/etc/hosts"),
+        ] {
+            let found: Vec<_> =
+                all(&facts).into_iter().filter(|finding| finding.level != Level::Ok).collect();
+            assert!(
+                matches!(&found[..], [one] if one.level == level && one.text.contains(remedy)),
+                "{remedy}: {found:?}"
+            );
+        }
+    }
+}

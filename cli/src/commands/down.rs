@@ -1,0 +1,23 @@
+//! The command `down`: removes an instance, and its contexts from the user's kubeconfig.
+
+use std::time::Duration;
+
+use seedbed_seed::{DownOptions, Instance};
+
+use super::contexts;
+use crate::{args::DownArgs, console::Console, error::Error};
+
+pub(super) fn down(instance: &Instance, options: &DownArgs, console: &Console) -> Result<(), Error> {
+    let options = DownOptions {
+        force: options.force,
+        timeout: Duration::from_secs(options.timeout.saturating_mul(60)),
+    };
+    let linked = contexts::linked_file(instance).zip(instance.settings()?);
+    instance.down(options, &mut console.clone())?;
+    match linked {
+        Some((file, settings)) => {
+            contexts::remove(&format!("127.0.0.1:{}", settings.api_port()), &file, console)
+        }
+        None => Ok(()),
+    }
+}

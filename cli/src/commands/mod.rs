@@ -1,0 +1,63 @@
+//! The commands, one in each module.
+
+mod addon;
+mod approve;
+mod check;
+mod completion;
+mod contexts;
+mod doctor;
+mod down;
+mod image;
+mod node;
+mod publish_names;
+mod shell;
+mod status;
+mod trust;
+mod up;
+
+use std::process::ExitCode;
+
+use crate::{
+    args::{AddonCommand, Cli, Command, ImageCommand},
+    console::Console,
+    error::Error,
+    privileges::become_root,
+    seed_cluster::SeedCluster,
+};
+
+/// Runs a command. Those that change this machine become root before they do anything else.
+pub(crate) async fn run(cli: &Cli, console: &Console) -> Result<ExitCode, Error> {
+    let target = &cli.target;
+    let instance = target.instance()?;
+    if matches!(cli.command, Command::Up(_)) {
+        doctor::check_architecture(std::env::consts::ARCH)?;
+    }
+    if cli.command.changes_machine() {
+        become_root()?;
+    }
+    let seed = || SeedCluster::select(target);
+    match &cli.command {
+        Command::Up(args) => up::up(&instance, args, target.kubeconfig.as_deref(), console).await?,
+        Command::Start => instance.start(&mut console.clone())?,
+        Command::Stop => instance.stop(&mut console.clone())?,
+        Command::Down(args) => down::down(&instance, args, console)?,
+        Command::Doctor(args) => return doctor::doctor(&instance, args, console),
+        Command::Shell => return shell::shell(&instance, console).await,
+        Command::Run { command } => return shell::run(&instance, command).await,
+        Command::Check(args) => return check::check(&seed().await?, args, console).await,
+        Command::Status => return status::status(target, console).await,
+        Command::Contexts(args) => {
+            contexts::contexts(&seed().await?, args, target.kubeconfig.as_deref(), console).await?;
+        }
+        Command::Approve(args) => approve::approve(&seed().await?, args, console).await?,
+        Command::Node(command) => node::node(&seed().await?, command, console).await?,
+        Command::Image(ImageCommand::Load { image }) => image::load(&instance, image, console)?,
+        Command::Addon(AddonCommand::Load { names }) => addon::load(&instance, names, console).await?,
+        Command::Trust(args) => trust::trust(&instance, args, console).await?,
+        Command::Completion { shell } => completion::print_script(*shell),
+        Command::Complete { words } => completion::print_candidates(words, console),
+        Command::Supervise => seedbed_seed::supervise(&instance)?,
+        Command::PublishNames => publish_names::publish_names(&instance, console).await?,
+    }
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,136 @@
+//! The command `node`: halts, kills, suspends or isolates nodes, and brings them back.
+//!
+//! The command only changes the `DevMachine`. The operator does the rest.
+
+use kube::{
+    ResourceExt as _,
+    api::{Patch, PatchParams},
+};
+use seedbed_crds::{DesiredPowerState, DevMachine, NetworkConnection};
+use seedbed_planner::names::RESTART_ANNOTATION;
+use seedbed_seed::Outcome;
+use serde_json::{Value, json};
+
+use crate::{args::NodeCommand, console::Console, error::Error, objects::Key, seed_cluster::SeedCluster};
+
+/// Changes the spec of the node's machine, or requests a restart.
+pub(super) async fn node(seed: &SeedCluster, command: &NodeCommand, console: &Console) -> Result<(), Error> {
+    let (step, name, change) = action(command);
+    let (api, node) = (seed.api::<DevMachine>(), format!("{}/{name}", seed.namespace()));
+    let Some(machine) = api.get_opt(name).await.map_err(seed.failed("read the machine"))? else {
+        return Err(unknown_node(node, &seed.list().await?));
+    };
+    let patch = change.patch(&machine)?;
+    if let Some(patch) = &patch {
+        api.patch(name, &PatchParams::default(), &Patch::Merge(patch))
+            .await
+            .map_err(seed.failed("change the machine"))?;
+    }
+    console.print_outcome(step, &Outcome::new(patch.is_some(), node));
+    Ok(())
+}
+
+/// A change of a `DevMachine`.
+#[derive(Clone, Copy)]
+enum Change {
+    Power(DesiredPowerState),
+    Network(NetworkConnection),
+    Restart(&'static str),
+}
+
+/// Returns the past tense of the command, the name of its node, and its change.
+fn action(command: &NodeCommand) -> (&'static str, &str, Change) {
+    let (step, args, change) = match command {
+        NodeCommand::Halt(args) => ("halted", args, Change::Power(DesiredPowerState::Halted)),
+        NodeCommand::Start(args) => ("started", args, Change::Power(DesiredPowerState::Running)),
+        NodeCommand::Kill(args) => ("killed", args, Change::Restart("PowerCut")),
+        NodeCommand::Reboot(args) => ("rebooted", args, Change::Restart("Clean")),
+        NodeCommand::Suspend(args) => ("suspended", args, Change::Power(DesiredPowerState::Suspended)),
+        NodeCommand::Resume(args) => ("resumed", args, Change::Power(DesiredPowerState::Running)),
+        NodeCommand::Isolate(args) => ("isolated", args, Change::Network(NetworkConnection::Isolated)),
+        NodeCommand::Rejoin(args) => ("rejoined", args, Change::Network(NetworkConnection::Connected)),
+    };
+    (step, &args.name, change)
+}
+
+impl Change {
+    /// Returns the merge patch, or `None` if the machine has the change.
+    fn patch(self, machine: &DevMachine) -> Result<Option<Value>, Error> {
+        let (spec, key) = (&machine.spec, Key::of(machine));
+        Ok(match self {
+            Self::Power(state) => (spec.power_state != state).then(|| json!({"spec": {"powerState": state}})),
+            Self::Network(state) => (spec.network != state).then(|| json!({"spec": {"network": state}})),
+            // The operator would not start the machine again.
+            Self::Restart(_) if spec.power_state != DesiredPowerState::Running => {
+                let state = format!("{:?}", spec.power_state).to_lowercase();
+                return Err(Error::NodeIsDown {
+                    node: key.qualified(),
+                    name: key.name,
+                    namespace: key.namespace,
+                    state,
+                });
+            }
+            Self::Restart(how) => (machine.annotations().get(RESTART_ANNOTATION).map(String::as_str)
+                != Some(how))
+            .then(|| json!({"metadata": {"annotations": {RESTART_ANNOTATION: how}}})),
+        })
+    }
+}
+
+/// Returns an error that lists the nodes that exist.
+fn unknown_node(node: String, machines: &[DevMachine]) -> Error {
+    let names: Vec<String> = machines.iter().map(|machine| Key::of(machine).qualified()).collect();
+    let expected = match names.as_slice() {
+        [] => "a node of a DevCluster, but no cluster has machines".to_owned(),
+        [only] => only.clone(),
+        all => format!("one of {}", all.join(", ")),
+    };
+    Error::UnknownNode { node, expected }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn machine(name: &str, power: &str) -> DevMachine {
+        let spec = json!({
+            "clusterRef": {"name": "demo"}, "hostRef": {"name": "local"}, "role": "Worker", "version": "v1.35.4",
+            "machine": {"cpus": 1, "memory": "1Gi", "disk": "8Gi"}, "templateHash": "a", "powerState": power,
+        });
+        serde_json::from_value(json!({"metadata": {"name": name, "namespace": "default"}, "spec": spec}))
+            .unwrap()
+    }
+
+    #[test]
+    fn unknown_node_is_answered_with_the_existing_ones() {
+        let message =
+            |machines: &[DevMachine]| unknown_node("default/demo-cp-1".to_owned(), machines).to_string();
+        assert_eq!(
+            message(&[machine("demo-cp-0", "Running"), machine("demo-workers-0", "Halted")]),
+            "found no node default/demo-cp-1, expected one of default/demo-cp-0, default/demo-workers-0"
+        );
+        assert!(message(&[]).ends_with("no cluster has machines"));
+    }
+
+    #[test]
+    fn halted_node_cannot_be_restarted() {
+        let restart = Change::Restart("Clean");
+        assert!(restart.patch(&machine("demo-cp-0", "Running")).unwrap().is_some());
+        let message = restart.patch(&machine("demo-workers-0", "Halted")).unwrap_err().to_string();
+        assert!(
+            message.contains("is halted: start it first") && message.contains("start demo-workers-0"),
+            "{message}"
+        );
+    }
+
+    #[test]
+    fn repeated_command_changes_nothing() {
+        let patch = |change: Change| change.patch(&machine("demo-workers-0", "Halted")).unwrap();
+        assert_eq!(patch(Change::Power(DesiredPowerState::Halted)), None);
+        assert_eq!(
+            patch(Change::Power(DesiredPowerState::Running)),
+            Some(json!({"spec": {"powerState": "Running"}}))
+        );
+        assert_eq!(patch(Change::Network(NetworkConnection::Connected)), None);
+    }
+}

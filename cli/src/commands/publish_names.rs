@@ -1,0 +1,144 @@
+//! The hidden command `publish-names`: follows the clusters of an instance, and makes their names resolve on this machine.
+//!
+//! A hosts file has no wildcards, so it gets the names of the nodes, Ingresses and `HTTPRoute`s that exist. With the machine's own
+//! libvirt, systemd-resolved gets the DNS server of each cluster's network instead.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Debug,
+    net::{IpAddr, Ipv4Addr},
+    time::Duration,
+};
+
+use futures::{
+    StreamExt as _,
+    stream::{LocalBoxStream, select_all},
+};
+use k8s_openapi::api::networking::v1::Ingress;
+use kube::{
+    Api, Client, Resource,
+    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, WatchParams},
+};
+use seedbed_crds::{DevCluster, DevMachine, MachineAddressType};
+use seedbed_seed::{Instance, dns};
+use serde::de::DeserializeOwned;
+use tokio::time::{sleep, timeout};
+
+use crate::{console::Console, error::Error, objects::Key, seed_cluster::SeedCluster};
+
+/// The least time between two updates. A cluster that starts changes many times a second.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest time between two updates, in which a cluster that did not answer may have come back.
+const MAX_INTERVAL: Duration = Duration::from_mins(1);
+const CHILD_TIMEOUT: Duration = Duration::from_secs(10);
+
+type Names = BTreeMap<String, Ipv4Addr>;
+
+/// Watches that report the next change of what was listed.
+#[derive(Default)]
+struct Changes(Vec<LocalBoxStream<'static, ()>>);
+
+impl Changes {
+    async fn list<K>(&mut self, api: Api<K>) -> Result<Vec<K>, kube::Error>
+    where
+        K: Resource + Clone + Debug + DeserializeOwned + 'static,
+    {
+        let list = api.list(&ListParams::default()).await?;
+        let version = list.metadata.resource_version.unwrap_or_default();
+        let watch = api.watch(&WatchParams::default().disable_bookmarks(), &version).await?;
+        self.0.push(watch.map(drop).boxed_local());
+        Ok(list.items)
+    }
+}
+
+/// Runs until the supervisor stops it.
+pub(super) async fn publish_names(instance: &Instance, console: &Console) -> Result<(), Error> {
+    let seed = SeedCluster::of_instance(instance)?;
+    let mut routes: BTreeMap<Key, Names> = BTreeMap::new();
+    loop {
+        let mut changes = Changes::default();
+        if let Err(error) = update(&seed, instance, &mut routes, &mut changes).await {
+            console.print_error(&error.to_string());
+        }
+        let _ = timeout(MAX_INTERVAL, select_all(changes.0).next()).await;
+        sleep(MIN_INTERVAL).await;
+    }
+}
+
+async fn update(
+    seed: &SeedCluster,
+    instance: &Instance,
+    routes: &mut BTreeMap<Key, Names>,
+    changes: &mut Changes,
+) -> Result<(), Error> {
+    let clusters: Vec<DevCluster> =
+        changes.list(seed.list_api()).await.map_err(seed.failed("list the clusters"))?;
+    if instance.hosts_file().is_none() {
+        return clusters.iter().try_for_each(route_domains);
+    }
+    let machines: Vec<DevMachine> =
+        changes.list(seed.list_api()).await.map_err(seed.failed("list the machines"))?;
+    routes.retain(|key, _| clusters.iter().any(|cluster| Key::of(cluster) == *key));
+    for cluster in
+        clusters.iter().filter(|cluster| cluster.status.as_ref().is_some_and(|status| status.initialized))
+    {
+        let Some(child) = seed.child(cluster).await? else { continue };
+        // A cluster that does not answer keeps its names.
+        if let Ok(Ok(hosts)) = timeout(CHILD_TIMEOUT, hosts_of_routes(child, changes)).await {
+            routes.insert(Key::of(cluster), in_ingress_domain(cluster, hosts));
+        }
+    }
+    let names = routes
+        .values()
+        .flatten()
+        .map(|(name, address)| (name.clone(), *address))
+        .chain(machines.iter().filter_map(node_name));
+    Ok(instance.publish_names(&names.collect())?)
+}
+
+async fn hosts_of_routes(child: Client, changes: &mut Changes) -> Result<Vec<String>, kube::Error> {
+    let ingresses = changes.list(Api::<Ingress>::all(child.clone())).await?;
+    let rules = ingresses.into_iter().filter_map(|ingress| ingress.spec?.rules).flatten();
+    let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("gateway.networking.k8s.io", "v1", "HTTPRoute"));
+    let routes = match changes.list(Api::<DynamicObject>::all_with(child, &kind)).await {
+        Err(kube::Error::Api(status)) if status.code == 404 => Vec::new(),
+        routes => routes?,
+    };
+    let names = routes.iter().filter_map(|route| route.data["spec"]["hostnames"].as_array()).flatten();
+    Ok(rules
+        .filter_map(|rule| rule.host)
+        .chain(names.filter_map(|name| name.as_str().map(str::to_owned)))
+        .collect())
+}
+
+/// Keeps the names in the cluster's own domain, so that no cluster can take those of another.
+fn in_ingress_domain(cluster: &DevCluster, hosts: Vec<String>) -> Names {
+    let network = cluster.status.as_ref().and_then(|status| status.network.as_ref());
+    let ingress = network.and_then(|found| {
+        Some((found.ingress_domain.as_ref()?, found.ingress_address.as_ref()?.parse().ok()?))
+    });
+    let Some((domain, address)) = ingress else { return Names::new() };
+    let is_inside = |host: &String| host == domain || host.ends_with(&format!(".{domain}"));
+    hosts.into_iter().filter(is_inside).map(|host| (host, address)).collect()
+}
+
+fn node_name(machine: &DevMachine) -> Option<(String, Ipv4Addr)> {
+    let addresses = &machine.status.as_ref()?.addresses;
+    let of = |type_| addresses.iter().find(|found| found.type_ == type_).map(|found| &found.address);
+    Some((of(MachineAddressType::InternalDNS)?.clone(), of(MachineAddressType::InternalIP)?.parse().ok()?))
+}
+
+fn route_domains(cluster: &DevCluster) -> Result<(), Error> {
+    let Some((status, network)) =
+        cluster.status.as_ref().and_then(|status| Some((status, status.network.as_ref()?)))
+    else {
+        return Ok(());
+    };
+    let host = status
+        .control_plane_endpoint
+        .as_ref()
+        .and_then(|endpoint| Some(endpoint.rsplit_once(':')?.0.to_owned()));
+    let api_server = host.filter(|host| host.parse::<IpAddr>().is_err());
+    let domains = [Some(network.dns_domain.clone()), network.ingress_domain.clone(), api_server];
+    Ok(dns::route_to_network(&network.node_cidr, &domains.into_iter().flatten().collect::<Vec<_>>())?)
+}

@@ -1,0 +1,68 @@
+//! The commands `shell` and `run`: run the user's commands as that user, with the environment of an instance.
+
+use std::{
+    env,
+    ffi::OsString,
+    os::unix::process::ExitStatusExt,
+    process::{Command, ExitCode},
+};
+
+use seedbed_seed::{Instance, kubeconfig::ContextSelection};
+
+use super::contexts;
+use crate::{console::Console, error::Error, privileges::user_path, seed_cluster::SeedCluster};
+
+/// Opens the user's shell.
+pub(super) async fn shell(instance: &Instance, console: &Console) -> Result<ExitCode, Error> {
+    let shell = env::var("SHELL").unwrap_or_else(|_| "/bin/bash".to_owned());
+    let mut command = prepare(instance, &shell).await?;
+    console.print(&format!(
+        "kubectl, virsh and curl now reach all clusters of the instance {instance}, and `kubectl --context seed` its seed. Type `exit` to leave."
+    ));
+    run_to_end(&mut command)
+}
+
+/// Runs a command. A shell runs a single argument; several arguments are a program with its arguments.
+pub(super) async fn run(instance: &Instance, args: &[String]) -> Result<ExitCode, Error> {
+    match args {
+        [text] => run_to_end(prepare(instance, "/bin/sh").await?.arg("-c").arg(text)),
+        [program, arguments @ ..] => run_to_end(prepare(instance, program).await?.args(arguments)),
+        [] => Ok(ExitCode::SUCCESS),
+    }
+}
+
+async fn prepare(instance: &Instance, program: &str) -> Result<Command, Error> {
+    let settings = instance.existing_settings()?;
+    if instance.process("supervisor")?.is_none() {
+        return Err(Error::unexpected(
+            format!("the instance {instance}"),
+            "no running supervisor",
+            "a running instance: run `kubectl seedbed start`",
+        ));
+    }
+    let seed = SeedCluster::of_instance(instance)?;
+    contexts::refresh(&seed, ContextSelection::Keep, None).await?;
+    let mut command = instance.user_command(&settings, program);
+    command.env("PATH", search_path(instance));
+    if let Some(certificate) = seed.ingress_ca().await? {
+        command.envs(instance.ca_environment(&certificate)?);
+    }
+    Ok(command)
+}
+
+/// Returns `PATH` with the seed's programs before the user's, and with the directories of administration
+/// programs.
+fn search_path(instance: &Instance) -> OsString {
+    let mut path = instance.bin_dir().into_os_string();
+    path.push(":");
+    path.push(user_path());
+    path.push(":/usr/sbin:/sbin");
+    path
+}
+
+fn run_to_end(command: &mut Command) -> Result<ExitCode, Error> {
+    let status = command.status().map_err(Error::run(&command.get_program().to_string_lossy()))?;
+    // Like a shell, report a signal as 128 plus its number.
+    let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1);
+    Ok(ExitCode::from(u8::try_from(code).unwrap_or(1)))
+}

@@ -1,0 +1,40 @@
+//! The command `trust`: lets the browsers of this machine open the sites of clusters.
+
+use seedbed_seed::{Instance, Outcome};
+
+use crate::{args::TrustArgs, console::Console, error::Error, seed_cluster::SeedCluster};
+
+pub(super) async fn trust(instance: &Instance, args: &TrustArgs, console: &Console) -> Result<(), Error> {
+    let step = "trust";
+    if args.undo {
+        let changed = instance.distrust_ingress_ca()?;
+        let what = "this machine does not trust the certificate authority of the instance";
+        console.print_outcome(step, &Outcome::new(changed, what));
+        return Ok(());
+    }
+    let certificate = SeedCluster::of_instance(instance)?.ingress_ca().await?.ok_or_else(|| {
+        Error::unexpected(
+            format!("the instance {instance}"),
+            "no certificate authority for ingresses",
+            "one: add `- name: traefik` to spec.addons of a DevCluster",
+        )
+    })?;
+    console.print(&format!(
+        "This adds the certificate authority of the instance {instance} to those that this machine and its browsers trust.\n\
+         The authority can sign only names that end with .seedbed.test. `kubectl seedbed trust --undo` and `down` remove it."
+    ));
+    let no_terminal = || {
+        Error::unexpected(
+            "the standard input",
+            "no terminal on which to ask",
+            "a terminal, or the flag --yes",
+        )
+    };
+    if !args.yes && !console.confirm("Continue?", false)?.ok_or_else(no_terminal)? {
+        console.print("Nothing has changed.");
+        return Ok(());
+    }
+    let changed = instance.trust_ingress_ca(&certificate)?;
+    console.print_outcome(step, &Outcome::new(changed, "restart open browsers to use it"));
+    Ok(())
+}

@@ -1,0 +1,204 @@
+//! The command `up`: starts an instance and creates the sample cluster.
+
+mod condition_log;
+mod inputs;
+mod progress;
+mod sample;
+
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+};
+
+use seedbed_seed::{
+    Instance, LocalCluster, Outcome, ProgressReporter, SEED_CONTEXT, UpOptions, dns,
+    kubeconfig::ContextSelection,
+};
+
+use self::{
+    inputs::{AddonImages, Inputs, Request},
+    progress::Waiter,
+    sample::Sample,
+};
+use super::{addon, contexts, doctor};
+use crate::{
+    args::UpArgs, bundled, console::Console, error::Error, privileges::find_on_path, script::run_recipe,
+    seed_cluster::SeedCluster, user_kubeconfig,
+};
+
+/// `kubeconfig` is the value of `--kubeconfig`.
+pub(super) async fn up(
+    instance: &Instance,
+    args: &UpArgs,
+    kubeconfig: Option<&Path>,
+    console: &Console,
+) -> Result<(), Error> {
+    let install_options = doctor::before_up(instance, &args.host, console)?;
+    let kubeconfig = kubeconfig_for_contexts(instance, args, kubeconfig, console)?;
+    console.go_live();
+    let plugin = env::current_exe().map_err(Error::file("read", "/proc/self/exe"))?;
+    let files = bundled::extract_temporarily()?;
+    let inputs =
+        Request { instance, args, files: files.path(), plugin: &plugin, console }.gather(&install_options)?;
+    let local = start_instance(instance, args, &inputs, plugin, files.path(), console)?;
+    drop(files);
+    let seed = SeedCluster::of_instance(instance)?;
+    if kubeconfig.is_some() {
+        contexts::link(instance, kubeconfig.as_deref())?;
+    }
+    let loading = tokio::task::spawn_blocking({
+        let (local, images, version, console) =
+            (local.clone(), inputs.addons.clone(), inputs.version.clone(), console.clone());
+        move || load_addon_images(&local, &images, &version, &console)
+    });
+
+    let waiter = Waiter { seed: &seed, instance, minutes: args.timeout, console };
+    let sample = if args.no_sample {
+        Sample::default()
+    } else {
+        sample::ensure_ready(&waiter, &inputs.version).await?
+    };
+    let context = sample.cluster.as_ref().map(crate::objects::Key::context);
+    let selection = match &context {
+        Some(context) if sample.is_new || kubeconfig.is_some() => ContextSelection::Set(context),
+        // The user may have selected another context since.
+        Some(context) => ContextSelection::SetIfNew(context),
+        None => ContextSelection::Keep,
+    };
+    contexts::refresh(&seed, selection, Some(console)).await?;
+    if !(local.changed || sample.changed) {
+        console.print_step("unchanged", "everything is up to date");
+    }
+    print_next_steps(&local, sample.cluster.is_some(), console);
+
+    console.activity("addons", "getting their images; you can use the cluster meanwhile");
+    let loaded = loading.await.map_err(|error| Error::api("load the images of add-ons", &error))??;
+    addon::retry_pulls(&seed, &loaded, console).await?;
+    match sample.cluster {
+        Some(cluster) if sample.has_addons && !matches!(inputs.addons, AddonImages::None) => {
+            waiter.until_addons_run(&cluster).await
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns the user's kubeconfig if it is to get the instance's contexts now. Asks if the instance is new.
+fn kubeconfig_for_contexts(
+    instance: &Instance,
+    args: &UpArgs,
+    named: Option<&Path>,
+    console: &Console,
+) -> Result<Option<PathBuf>, Error> {
+    let file = named.map_or_else(user_kubeconfig::default_path, |file| Some(file.to_owned()));
+    let is_open = |file: &PathBuf| {
+        !args.no_contexts
+            && Instance::of_kubeconfig(file).is_none()
+            && contexts::linked_file(instance).is_none()
+    };
+    let Some(file) = file.filter(is_open) else { return Ok(None) };
+    let question = format!("Add the contexts of the clusters to {}, until `down`?", file.display());
+    let is_wanted = args.contexts
+        || named.is_some()
+        || (instance.settings()?.is_none() && console.confirm(&question, true)? == Some(true));
+    Ok(is_wanted.then_some(file))
+}
+
+fn start_instance(
+    instance: &Instance,
+    args: &UpArgs,
+    inputs: &Inputs,
+    plugin: PathBuf,
+    files: &Path,
+    console: &Console,
+) -> Result<LocalCluster, Error> {
+    let hosts_file = match args.hosts_file.as_deref() {
+        Some("") => None,
+        Some(file) => Some(std::path::absolute(file).map_err(Error::file("find", file))?),
+        None => (!dns::uses_resolved()).then(|| "/etc/hosts".into()),
+    };
+    let options = UpOptions {
+        mode: args.host.libvirt,
+        bin_dir: inputs.bin_dir.clone(),
+        supervisor: plugin,
+        crds: Some(files.join("crds/generated")),
+        rbac: Some(files.join("config/rbac")),
+        releases: inputs.releases.clone(),
+        machines: args.host.machines,
+        kvm_record: inputs.releases.first().and_then(|release| Some(release.parent()?.join("kvm.json"))),
+        simulator: inputs.simulator.clone(),
+        operator: inputs.operator.clone(),
+        operator_log_filter: env::var("RUST_LOG").ok(),
+        registry: inputs.registry.clone(),
+        hosts_file,
+        start_at_boot: true,
+    };
+    console.activity("instance", "starting");
+    let local = instance.up(&options, &mut Brief(console.clone()))?;
+    bundled::extract(&instance.share_dir())?;
+    let record = inputs::pack_record(instance);
+    match (inputs.is_packed, fs::read_to_string(&record)) {
+        (true, Ok(version)) if version == inputs.version => Ok(()),
+        (true, _) => fs::write(&record, &inputs.version),
+        (false, Ok(_)) => fs::remove_file(&record),
+        (false, Err(_)) => Ok(()),
+    }
+    .map_err(Error::file("change", record))?;
+    Ok(local)
+}
+
+/// Gives a line only to the steps that tell the user something new.
+struct Brief(Console);
+
+impl ProgressReporter for Brief {
+    fn update(&mut self, step: &str, message: &str) {
+        self.0.update(step, message);
+    }
+
+    fn finish(&mut self, step: &str, outcome: &Outcome) {
+        match outcome {
+            Outcome::Changed(text) if ["instance", "seed", "host", "operator", "boot"].contains(&step) => {
+                self.0.print_step(step, text);
+            }
+            Outcome::Changed(text) | Outcome::Unchanged(text) => self.0.activity(step, text),
+        }
+    }
+}
+
+/// Returns the names of the images that the registry did not have.
+fn load_addon_images(
+    local: &LocalCluster,
+    images: &AddonImages,
+    version: &str,
+    console: &Console,
+) -> Result<Vec<String>, Error> {
+    let dir = match images {
+        AddonImages::None => return Ok(Vec::new()),
+        AddonImages::Packed(dir) => dir.clone(),
+        AddonImages::Recipe => {
+            run_recipe(&local.instance.share_dir(), "addons", &[version], console)?.join("images")
+        }
+    };
+    Ok(local.instance.load_archives(&local.settings, &dir)?)
+}
+
+/// Prints the commands that the user needs next.
+fn print_next_steps(local: &LocalCluster, has_sample: bool, console: &Console) {
+    let instance = &local.instance;
+    console.print("");
+    // kubectl finds its plugins in the same way.
+    if find_on_path("kubectl").is_none() || find_on_path("kubectl-seedbed").is_none() {
+        console.print(&format!("export PATH={}:$PATH", instance.bin_dir().display()));
+    }
+    let mut seed = contexts::name_for_user(instance, SEED_CONTEXT);
+    if contexts::linked_file(instance).is_none() {
+        console.print(&format!("export KUBECONFIG={}", instance.kubeconfig().display()));
+        SEED_CONTEXT.clone_into(&mut seed);
+    }
+    if ["HTTPS_PROXY", "https_proxy"].iter().any(|name| env::var_os(name).is_some_and(|url| !url.is_empty()))
+    {
+        console.print(&format!("export NO_PROXY={}", local.settings.no_proxy()));
+    }
+    let object =
+        if has_sample { "get nodes".to_owned() } else { format!("--context {seed} get devclusters") };
+    console.print(&format!("kubectl {object}\n"));
+}

@@ -1,0 +1,188 @@
+//! Waits for conditions of objects, and shows what happens meanwhile.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Debug,
+    time::{Duration, Instant},
+};
+
+use futures::{
+    StreamExt as _,
+    future::ready,
+    stream::{LocalBoxStream, select_all},
+};
+use k8s_openapi::api::events::v1::Event;
+use kube::{
+    Api, Resource,
+    runtime::{WatchStreamExt as _, watcher},
+};
+use seedbed_crds::{
+    DevCluster, DevMachine, KubernetesRelease, NodePool,
+    conditions::{Reason, condition},
+};
+use seedbed_seed::{Instance, OPERATOR_UNIT};
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+
+use super::condition_log::{ConditionLog, Line};
+use crate::{
+    console::Console,
+    error::Error,
+    objects::{HasState, Key, State},
+    seed_cluster::SeedCluster,
+};
+
+/// How long an object may be stalled before the command fails. Objects can be stalled for a moment until the
+/// operator has observed the objects that they need.
+const STALLED_GRACE_PERIOD: Duration = Duration::from_secs(20);
+
+enum Change {
+    /// The state of an object when its watch began.
+    Listed(State),
+    Updated(State),
+    Deleted(Key),
+    /// An event that is newer than its watch.
+    Event(Box<Event>),
+}
+
+pub(super) struct Waiter<'a> {
+    pub(super) seed: &'a SeedCluster,
+    pub(super) instance: &'a Instance,
+    pub(super) minutes: u64,
+    pub(super) console: &'a Console,
+}
+
+impl Waiter<'_> {
+    /// Waits until a cluster has the add-ons in its spec.
+    pub(super) async fn until_addons_run(&self, cluster: &Key) -> Result<(), Error> {
+        self.console.activity("addons", "installing them; you can use the cluster meanwhile");
+        self.until(std::slice::from_ref(cluster), condition::ADDONS_READY).await
+    }
+
+    /// Waits until this condition is true for all expected objects. Fails if one is stalled, because it then needs action by the user.
+    pub(super) async fn until(&self, expected: &[Key], type_: &str) -> Result<(), Error> {
+        let events = self.watch(|event| {
+            if let watcher::Event::Apply(event) = event { Some(Change::Event(Box::new(event))) } else { None }
+        });
+        let mut changes = select_all([
+            self.watch(change_of::<KubernetesRelease>),
+            self.watch(change_of::<DevCluster>),
+            self.watch(change_of::<NodePool>),
+            self.watch(change_of::<DevMachine>),
+            events,
+        ]);
+        let started = Instant::now();
+        let (mut objects, mut log, mut stalled_since) =
+            (BTreeMap::new(), ConditionLog::default(), BTreeMap::new());
+        while !expected.iter().all(|key| objects.get(key).is_some_and(|object: &State| object.is(type_))) {
+            check_stalled(expected, type_, &objects, &mut stalled_since)?;
+            if started.elapsed().as_secs() > self.minutes.saturating_mul(60) {
+                let last = describe(expected, type_, &objects);
+                return Err(Error::NotReady {
+                    minutes: self.minutes,
+                    last,
+                    log: self.instance.log(OPERATOR_UNIT),
+                });
+            }
+            let Ok(Some(change)) = timeout(Duration::from_secs(1), changes.next()).await else { continue };
+            for Line { object, text, is_milestone } in apply(change, &mut objects, &mut log) {
+                if is_milestone {
+                    self.console.print_step(&object, &text);
+                } else {
+                    self.console.activity(&object, &text);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Watches a kind. After an error, such as a restart of the API server, the watch begins again.
+    fn watch<K>(&self, convert: fn(watcher::Event<K>) -> Option<Change>) -> LocalBoxStream<'static, Change>
+    where
+        K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+    {
+        let events =
+            watcher(Api::<K>::all(self.seed.client.clone()), watcher::Config::default()).default_backoff();
+        events.filter_map(move |event| ready(event.ok().and_then(convert))).boxed_local()
+    }
+}
+
+fn change_of<K: HasState>(event: watcher::Event<K>) -> Option<Change> {
+    match event {
+        watcher::Event::InitApply(object) => Some(Change::Listed(object.state())),
+        watcher::Event::Apply(object) => Some(Change::Updated(object.state())),
+        watcher::Event::Delete(object) => Some(Change::Deleted(object.state().key)),
+        watcher::Event::Init | watcher::Event::InitDone => None,
+    }
+}
+
+/// Records a change, and returns its lines. What happened before the command began has none.
+fn apply(change: Change, objects: &mut BTreeMap<Key, State>, log: &mut ConditionLog) -> Vec<Line> {
+    let is_old = matches!(&change, Change::Listed(state) if !objects.contains_key(&state.key));
+    match change {
+        Change::Listed(state) | Change::Updated(state) => {
+            let lines = log.lines_for(&state);
+            objects.insert(state.key.clone(), state);
+            if is_old { Vec::new() } else { lines }
+        }
+        Change::Deleted(key) => {
+            objects.remove(&key);
+            log.remove(&key).into_iter().collect()
+        }
+        Change::Event(event) => log.warning(&event).into_iter().collect(),
+    }
+}
+
+fn check_stalled(
+    expected: &[Key],
+    type_: &str,
+    objects: &BTreeMap<Key, State>,
+    since: &mut BTreeMap<Key, Instant>,
+) -> Result<(), Error> {
+    for key in expected {
+        // A cluster can be Ready and stalled at the same time: it works, but cannot be upgraded to spec.version.
+        let waiting = objects.get(key).filter(|object| !object.is(type_));
+        let stalled = waiting.and_then(|object| match type_ {
+            condition::ADDONS_READY => {
+                object.condition(type_).filter(|found| found.reason == Reason::AddonFailed.as_str())
+            }
+            _ => object.condition(condition::STALLED).filter(|found| found.status == "True"),
+        });
+        let Some(stalled) = stalled else {
+            since.remove(key);
+            continue;
+        };
+        if since.entry(key.clone()).or_insert_with(Instant::now).elapsed() > STALLED_GRACE_PERIOD {
+            return Err(Error::Stalled {
+                object: key.for_kubectl(),
+                reason: stalled.reason.clone(),
+                message: stalled.message.clone(),
+            });
+        }
+    }
+    Ok(())
+}
+
+fn describe(expected: &[Key], type_: &str, objects: &BTreeMap<Key, State>) -> String {
+    let describe = |key: &Key| match objects.get(key).and_then(|object| object.condition(type_)) {
+        Some(found) => format!("  {}: {} ({})", key.for_kubectl(), found.message, found.reason),
+        None => format!("  {}: no condition {type_} yet; check that the operator runs", key.for_kubectl()),
+    };
+    expected.iter().map(describe).collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::objects::state_with;
+
+    #[test]
+    fn state_before_the_command_is_not_news() {
+        let (mut objects, mut log) = (BTreeMap::new(), ConditionLog::default());
+        let ready = state_with("DevMachine", "Ready", "True", "AsExpected", "");
+        assert_eq!(apply(Change::Listed(ready.clone()), &mut objects, &mut log), []);
+        assert_eq!(apply(Change::Updated(ready), &mut objects, &mut log), []);
+        let stalled = state_with("DevMachine", "Stalled", "True", "HostNotFound", "no host x");
+        assert!(apply(Change::Updated(stalled), &mut objects, &mut log)[0].is_milestone);
+    }
+}

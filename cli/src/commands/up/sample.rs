@@ -1,0 +1,148 @@
+//! Creates the sample cluster once. After that it is the user's, and `up` neither changes it nor brings it back.
+
+use kube::{
+    Api, Resource as _, ResourceExt as _,
+    api::{ApiResource, DynamicObject, PostParams},
+};
+use seedbed_crds::{DevCluster, KubernetesRelease, NodePool, conditions::condition};
+
+use super::progress::Waiter;
+use crate::{
+    bundled,
+    error::Error,
+    objects::{HasState, Key, State},
+    seed_cluster::SeedCluster,
+};
+
+/// Reasons of the condition `Ready` that last until the user ends them.
+const CAUSED_BY_USER: [&str; 4] = ["Halted", "Suspended", "Isolated", "Paused"];
+
+/// What `up` found of the sample.
+#[derive(Default)]
+pub(super) struct Sample {
+    /// The sample's cluster, if it is ready now.
+    pub(super) cluster: Option<Key>,
+    /// True if the cluster has become ready for the first time.
+    pub(super) is_new: bool,
+    /// True if the sample was created or became ready.
+    pub(super) changed: bool,
+    pub(super) has_addons: bool,
+}
+
+/// Creates the sample with this version of Kubernetes if the instance has never had it, and waits until what exists of it is ready.
+pub(super) async fn ensure_ready(waiter: &Waiter<'_>, version: &str) -> Result<Sample, Error> {
+    let Waiter { seed, instance, console, .. } = waiter;
+    let manifests = manifests(version)?;
+    if instance.is_sample_pending() {
+        // The sample's machines need the images on the host.
+        console.activity("release", "copying the guest image to the storage pool");
+        waiter.until(&[Key::new::<KubernetesRelease>("", version)], condition::READY).await?;
+        // After `up --no-sample`, the user may have created objects with these names.
+        if matches!(find(seed, &manifests).await?, (None, None)) {
+            create(seed, &manifests).await?;
+            console.print_step(
+                "sample",
+                &format!("created {}", instance.share_dir().join(bundled::SAMPLE_PATH).display()),
+            );
+        }
+        instance.record_sample()?;
+    }
+    let (cluster, pool) = find(seed, &manifests).await?;
+    let Some(cluster) = cluster.filter(|cluster| cluster.meta().deletion_timestamp.is_none()) else {
+        let file = instance.share_dir().join(bundled::SAMPLE_PATH);
+        console.print_step(
+            "sample",
+            &format!("it does not exist; `kubectl --context seed apply -f {}` creates it", file.display()),
+        );
+        return Ok(Sample::default());
+    };
+    let pool = pool.filter(|pool| pool.meta().deletion_timestamp.is_none());
+    let states: Vec<State> =
+        [cluster.state()].into_iter().chain(pool.as_ref().map(HasState::state)).collect();
+    if let Some(why) = states.iter().find_map(held_by_user) {
+        console.print_step("sample", &why);
+        return Ok(Sample::default());
+    }
+    let changed = !states.iter().all(|state| state.is(condition::READY));
+    if changed {
+        let keys: Vec<Key> = states.into_iter().map(|state| state.key).collect();
+        waiter.until(&keys, condition::READY).await?;
+        console.print_step("ready", &keys.iter().map(Key::for_kubectl).collect::<Vec<_>>().join(", "));
+    }
+    Ok(Sample {
+        cluster: Some(Key::of(&cluster)),
+        is_new: !cluster.status.is_some_and(|status| status.initialized),
+        changed,
+        has_addons: !cluster.spec.addons.is_empty(),
+    })
+}
+
+/// Returns the cluster and the pool as they are in the sample's file, without defaults.
+fn manifests(version: &str) -> Result<[DynamicObject; 2], Error> {
+    let objects = serde_saphyr::from_multiple::<DynamicObject>(bundled::SAMPLE).ok();
+    let [mut cluster, pool] = objects.and_then(|objects| objects.try_into().ok()).ok_or_else(|| {
+        Error::unexpected(bundled::SAMPLE_PATH, "other objects", "a DevCluster and a NodePool")
+    })?;
+    cluster.data["spec"]["version"] = version.into();
+    Ok([cluster, pool])
+}
+
+async fn find(
+    seed: &SeedCluster,
+    [cluster, pool]: &[DynamicObject; 2],
+) -> Result<(Option<DevCluster>, Option<NodePool>), Error> {
+    let (namespace, failed) = (cluster.namespace().unwrap_or_default(), || seed.failed("read the sample"));
+    Ok((
+        Api::namespaced(seed.client.clone(), &namespace)
+            .get_opt(&cluster.name_any())
+            .await
+            .map_err(failed())?,
+        Api::namespaced(seed.client.clone(), &namespace).get_opt(&pool.name_any()).await.map_err(failed())?,
+    ))
+}
+
+/// Creates the objects as `kubectl apply` does, so that the user's next one can remove fields.
+async fn create(seed: &SeedCluster, manifests: &[DynamicObject; 2]) -> Result<(), Error> {
+    let params =
+        PostParams { field_manager: Some("kubectl-client-side-apply".to_owned()), ..PostParams::default() };
+    for (manifest, kind) in
+        manifests.iter().zip([ApiResource::erase::<DevCluster>(&()), ApiResource::erase::<NodePool>(&())])
+    {
+        let mut object = manifest.clone();
+        let applied = serde_json::json!(manifest).to_string();
+        object
+            .annotations_mut()
+            .insert("kubectl.kubernetes.io/last-applied-configuration".to_owned(), applied);
+        let api = Api::namespaced_with(seed.client.clone(), &object.namespace().unwrap_or_default(), &kind);
+        api.create(&params, &object).await.map_err(seed.failed("create the sample"))?;
+    }
+    Ok(())
+}
+
+/// Says why an object does not become ready, if the user wants it so.
+fn held_by_user(object: &State) -> Option<String> {
+    let ready = object.condition(condition::READY).filter(|_| !object.is(condition::READY))?;
+    CAUSED_BY_USER
+        .contains(&ready.reason.as_str())
+        .then(|| format!("{} is not ready, and stays as it is: {}", object.key.for_kubectl(), ready.message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::objects::state_with;
+
+    #[test]
+    fn sample_gets_the_version_of_the_first_release() {
+        let [cluster, pool] = manifests("v1.34.3").unwrap();
+        assert_eq!(cluster.try_parse::<DevCluster>().unwrap().spec.version, "v1.34.3");
+        assert_eq!(pool.try_parse::<NodePool>().unwrap().spec.cluster_ref.name, "demo");
+    }
+
+    #[test]
+    fn up_waits_for_a_boot_but_not_for_a_halted_node() {
+        let cluster = |reason: &str| state_with("DevCluster", "Ready", "False", reason, "demo-cp-0 is off");
+        assert_eq!(held_by_user(&cluster("Booting")), None);
+        assert!(held_by_user(&cluster("Halted")).unwrap().contains("demo-cp-0 is off"));
+    }
+}

@@ -1,0 +1,115 @@
+//! What all of Seedbed's kinds have in common: a name and conditions.
+
+use kube::{Resource, ResourceExt as _};
+use seedbed_crds::{ClusterUpgrade, Condition, DevCluster, DevMachine, KubernetesRelease, NodePool};
+
+/// Identifies an object of the seed cluster.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Key {
+    pub(crate) kind: String,
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+}
+
+impl Key {
+    pub(crate) fn new<K: Resource<DynamicType = ()>>(namespace: &str, name: &str) -> Self {
+        Self { kind: K::kind(&()).into_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
+    }
+
+    pub(crate) fn of<K: Resource<DynamicType = ()>>(object: &K) -> Self {
+        Self::new::<K>(&object.namespace().unwrap_or_default(), &object.name_any())
+    }
+
+    /// Returns `NAMESPACE/NAME`.
+    pub(crate) fn qualified(&self) -> String {
+        format!("{}/{}", self.namespace, self.name)
+    }
+
+    /// Returns the name of a cluster's context.
+    pub(crate) fn context(&self) -> String {
+        format!("{}-{}", self.namespace, self.name)
+    }
+
+    /// Returns the kubectl arguments for the object.
+    pub(crate) fn for_kubectl(&self) -> String {
+        let kind = self.kind.to_lowercase();
+        match self.namespace.as_str() {
+            "" | "default" => format!("{kind}/{}", self.name),
+            namespace => format!("{kind}/{} --namespace {namespace}", self.name),
+        }
+    }
+}
+
+/// The state of an object of any kind.
+#[derive(Clone, Debug)]
+pub(crate) struct State {
+    pub(crate) key: Key,
+    /// Whether the status belongs to the current spec.
+    pub(crate) is_current: bool,
+    pub(crate) conditions: Vec<Condition>,
+}
+
+impl State {
+    pub(crate) fn condition(&self, type_: &str) -> Option<&Condition> {
+        self.conditions.iter().find(|condition| condition.type_ == type_)
+    }
+
+    /// Returns true if the condition has this status.
+    pub(crate) fn has(&self, type_: &str, status: &str) -> bool {
+        self.condition(type_).is_some_and(|condition| condition.status == status)
+    }
+
+    /// Returns true if the condition is true for the current spec.
+    pub(crate) fn is(&self, type_: &str) -> bool {
+        self.is_current && self.has(type_, "True")
+    }
+}
+
+/// A kind with conditions.
+pub(crate) trait HasState {
+    fn state(&self) -> State;
+}
+
+macro_rules! has_state {
+    ($($kind:ty),+) => {$(
+        impl HasState for $kind {
+            fn state(&self) -> State {
+                let status = self.status.as_ref();
+                State {
+                    key: Key::of(self),
+                    is_current: status.is_some_and(|status| status.observed_generation == self.metadata.generation),
+                    conditions: status.map(|status| status.conditions.clone()).unwrap_or_default(),
+                }
+            }
+        }
+    )+};
+}
+
+has_state!(ClusterUpgrade, DevCluster, DevMachine, KubernetesRelease, NodePool);
+
+/// Returns an object with one condition, for tests.
+#[cfg(test)]
+pub(crate) fn state_with(kind: &str, type_: &str, status: &str, reason: &str, message: &str) -> State {
+    let condition = serde_json::json!({
+        "type": type_, "status": status, "reason": reason, "message": message, "lastTransitionTime": "2026-01-01T00:00:00Z",
+    });
+    let key = Key { kind: kind.to_owned(), namespace: "default".to_owned(), name: "demo-cp-0".to_owned() };
+    State { key, is_current: true, conditions: vec![serde_json::from_value(condition).unwrap()] }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outdated_status_is_not_ready() {
+        let mut cluster: DevCluster =
+            serde_saphyr::from_str(crate::bundled::SAMPLE.split("---").next().unwrap()).unwrap();
+        let status = cluster.status.insert(seedbed_crds::DevClusterStatus::default());
+        status.conditions = state_with("DevCluster", "Ready", "True", "AsExpected", "").conditions;
+        (status.observed_generation, cluster.metadata.generation) = (Some(1), Some(1));
+        assert!(cluster.state().is("Ready"));
+        cluster.metadata.generation = Some(2);
+        assert!(!cluster.state().is("Ready"));
+    }
+}

@@ -1,0 +1,233 @@
+//! Connects to a seed cluster, which is the embedded seed of an instance or any other, and to its child clusters.
+
+use std::{env, fmt::Debug, net::IpAddr, time::Duration};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use hyper_util::client::proxy::matcher::Matcher;
+use k8s_openapi::{NamespaceResourceScope, api::core::v1::Secret};
+use kube::{
+    Api, Client, Config, Resource,
+    api::ListParams,
+    config::{Cluster, KubeConfigOptions, Kubeconfig},
+};
+use seedbed_crds::DevCluster;
+use seedbed_planner::ipam;
+use seedbed_seed::{
+    DEFAULT_NAME, Instance, SYSTEM_NAMESPACE,
+    kubeconfig::{self, ClusterAccess},
+};
+use serde::de::DeserializeOwned;
+
+use crate::{args::Target, error::Error, objects::Key};
+
+/// A halted cluster does not refuse connections: nothing answers at its address.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Target {
+    /// Returns the instance with the given name. Without a name, returns the one whose kubeconfig the user has selected, or the default.
+    pub(crate) fn instance(&self) -> Result<Instance, Error> {
+        let paths =
+            self.kubeconfig.clone().map(Into::into).or_else(|| env::var_os("KUBECONFIG")).unwrap_or_default();
+        let selected = || env::split_paths(&paths).find_map(|path| Instance::of_kubeconfig(&path));
+        Ok(match &self.instance {
+            Some(name) => Instance::new(name)?,
+            None => selected().map_or_else(|| Instance::new(DEFAULT_NAME), Ok)?,
+        })
+    }
+
+    /// Returns true if the flags name a seed cluster as kubectl's do, instead of an instance.
+    pub(crate) fn names_context(&self) -> bool {
+        self.context.is_some()
+            || self.kubeconfig.as_deref().is_some_and(|path| Instance::of_kubeconfig(path).is_none())
+    }
+}
+
+/// A client of a seed cluster.
+#[derive(Clone)]
+pub(crate) struct SeedCluster {
+    pub(crate) client: Client,
+    /// The instance, if this is an embedded seed.
+    pub(crate) instance: Option<Instance>,
+    /// The host and port of the API server.
+    pub(crate) address: String,
+    /// The value of `--namespace`.
+    namespace: Option<String>,
+}
+
+impl SeedCluster {
+    /// Connects to what the flags name. Without flags, that is the instance if it exists, and otherwise the current context.
+    pub(crate) async fn select(target: &Target) -> Result<Self, Error> {
+        let instance = target.instance()?;
+        let seed = if !target.names_context() && (target.instance.is_some() || instance.settings()?.is_some())
+        {
+            Self::of_instance(&instance)?
+        } else {
+            Self::new(config_of_context(target).await?, None)?
+        };
+        Ok(Self { namespace: target.namespace.clone(), ..seed })
+    }
+
+    /// Connects to the embedded seed of an instance.
+    pub(crate) fn of_instance(instance: &Instance) -> Result<Self, Error> {
+        instance.existing_settings()?;
+        let (access, namespace) = kubeconfig::read_seed(instance)?;
+        let mut config = config_of(&access)?;
+        config.default_namespace = namespace.unwrap_or(config.default_namespace);
+        Self::new(config, Some(instance.clone()))
+    }
+
+    fn new(config: Config, instance: Option<Instance>) -> Result<Self, Error> {
+        let address = config.cluster_url.authority().map(ToString::to_string).unwrap_or_default();
+        Ok(Self { client: client_of(config)?, instance, address, namespace: None })
+    }
+
+    /// Returns the namespace of an object that the user names.
+    pub(crate) fn namespace(&self) -> &str {
+        self.namespace.as_deref().unwrap_or(self.client.default_namespace())
+    }
+
+    /// Returns the API for objects that the user names.
+    pub(crate) fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+        Api::namespaced(self.client.clone(), self.namespace())
+    }
+
+    /// Returns the API for lists: of all namespaces, unless `--namespace` names one.
+    pub(crate) fn list_api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+        if self.namespace.is_some() { self.api() } else { Api::all(self.client.clone()) }
+    }
+
+    pub(crate) async fn list<K>(&self) -> Result<Vec<K>, Error>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
+    {
+        let list = self.list_api().list(&ListParams::default()).await;
+        Ok(list.map_err(self.failed(format!("list {}", K::plural(&()))))?.items)
+    }
+
+    /// Returns a function that explains an error of a request, for `map_err`.
+    pub(crate) fn failed(&self, purpose: impl Into<String>) -> impl FnOnce(kube::Error) -> Error {
+        let (purpose, address, is_embedded) = (purpose.into(), self.address.clone(), self.instance.is_some());
+        move |error| match &error {
+            // The API server describes a missing object, but not a missing kind.
+            kube::Error::Api(status)
+                if status.code == 404
+                    && status.details.as_ref().is_none_or(|found| found.name.is_empty()) =>
+            {
+                Error::unexpected(
+                    format!("the cluster at {address}"),
+                    "none of Seedbed's kinds",
+                    "a seed cluster: select one with --context or --instance, or start one with `kubectl seedbed up`",
+                )
+            }
+            kube::Error::Service(_) if is_embedded => Error::api(
+                format!("{purpose} (if the instance is stopped, run `kubectl seedbed start`)"),
+                &error,
+            ),
+            _ => Error::api(format!("{purpose} at {address}"), &error),
+        }
+    }
+
+    /// Returns the address and credentials of a child cluster, or `None` if it has none yet.
+    pub(crate) async fn access(&self, cluster: &DevCluster) -> Result<Option<ClusterAccess>, Error> {
+        let key = Key::of(cluster);
+        let secret = format!("{}-kubeconfig", key.name);
+        let Some(text) = self.secret(&key.namespace, &secret, "value").await? else { return Ok(None) };
+        let mut access = ClusterAccess::parse(&key.context(), &text).ok_or_else(|| {
+            Error::unexpected(
+                format!("the Secret {}/{secret}, key `value`", key.namespace),
+                "invalid YAML",
+                "a kubeconfig; delete the Secret, and the operator creates it again",
+            )
+        })?;
+        if self.instance.is_some() {
+            use_address(&mut access, cluster);
+        }
+        Ok(Some(access))
+    }
+
+    /// Returns a client of a child cluster, or `None` if it has no credentials yet.
+    pub(crate) async fn child(&self, cluster: &DevCluster) -> Result<Option<Client>, Error> {
+        let Some(access) = self.access(cluster).await? else { return Ok(None) };
+        let mut config = config_of(&access)?;
+        if self.instance.is_none() {
+            config.proxy_url = proxy_of(&config);
+        }
+        client_of(config).map(Some)
+    }
+
+    /// Returns the certificate of the authority for ingresses, or `None` if no cluster has add-ons yet.
+    pub(crate) async fn ingress_ca(&self) -> Result<Option<String>, Error> {
+        self.secret(SYSTEM_NAMESPACE, "seedbed-ingress-ca", "tls.crt").await
+    }
+
+    async fn secret(&self, namespace: &str, name: &str, key: &str) -> Result<Option<String>, Error> {
+        let secret = Api::<Secret>::namespaced(self.client.clone(), namespace).get_opt(name).await;
+        let secret = secret.map_err(self.failed(format!("read the Secret {namespace}/{name}")))?;
+        let value = secret.and_then(|secret| secret.data?.remove(key));
+        Ok(value.map(|value| String::from_utf8_lossy(&value.0).into_owned()))
+    }
+}
+
+/// Replaces the name of an API server by its address. Only the cluster's own DNS server knows that name.
+fn use_address(access: &mut ClusterAccess, cluster: &DevCluster) {
+    let network = cluster.status.as_ref().and_then(|status| status.network.as_ref());
+    let server = access.cluster["server"]
+        .as_str()
+        .and_then(|server| server.parse::<http::Uri>().ok())
+        .unwrap_or_default();
+    if let Some(cidr) = network.and_then(|network| network.node_cidr.parse().ok())
+        && let (Some(name), Some(port)) =
+            (server.host().filter(|host| host.parse::<IpAddr>().is_err()), server.port())
+    {
+        access.cluster["server"] = format!("https://{}:{port}", ipam::api_server_address(&cidr)).into();
+        access.cluster["tls-server-name"] = name.into();
+    }
+}
+
+async fn config_of_context(target: &Target) -> Result<Config, Error> {
+    let failed = |error| {
+        Error::api("find an instance (`kubectl seedbed up` starts one) or to read the kubeconfig", &error)
+    };
+    let kubeconfig =
+        target.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from).map_err(failed)?;
+    let proxies: Vec<String> =
+        kubeconfig.clusters.iter().filter_map(|named| named.cluster.as_ref()?.proxy_url.clone()).collect();
+    let options = KubeConfigOptions { context: target.context.clone(), ..KubeConfigOptions::default() };
+    let mut config = Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(failed)?;
+    // kube compares NO_PROXY with the proxy's address instead of the server's.
+    if !config.proxy_url.as_ref().is_some_and(|url| proxies.iter().any(|proxy| url == proxy.as_str())) {
+        config.proxy_url = config.proxy_url.take().filter(|_| proxy_of(&config).is_some());
+    }
+    Ok(config)
+}
+
+/// Returns the proxy of the environment, unless `NO_PROXY` has the server.
+fn proxy_of(config: &Config) -> Option<http::Uri> {
+    let is_loopback = matches!(config.cluster_url.host(), Some("localhost" | "127.0.0.1"));
+    Matcher::from_env()
+        .intercept(&config.cluster_url)
+        .filter(|_| !is_loopback)
+        .map(|proxy| proxy.uri().clone())
+}
+
+/// Returns the configuration of a direct connection, whatever the proxy variables say.
+fn config_of(access: &ClusterAccess) -> Result<Config, Error> {
+    let config = || {
+        let cluster: Cluster = serde_json::from_value(access.cluster.clone()).ok()?;
+        let authorities = pem::parse_many(STANDARD.decode(cluster.certificate_authority_data?).ok()?).ok()?;
+        let mut config = Config::new(cluster.server?.parse().ok()?);
+        config.root_cert = Some(authorities.into_iter().map(pem::Pem::into_contents).collect());
+        config.tls_server_name = cluster.tls_server_name;
+        config.auth_info = serde_json::from_value(access.user.clone()).ok()?;
+        Some(config)
+    };
+    let what = format!("the context {}", access.context);
+    config().ok_or_else(|| {
+        Error::unexpected(what, "an incomplete kubeconfig", "a server, its authority and a user")
+    })
+}
+
+fn client_of(mut config: Config) -> Result<Client, Error> {
+    config.connect_timeout = Some(CONNECT_TIMEOUT);
+    Client::try_from(config).map_err(|error| Error::api("set up a client", &error))
+}
