@@ -26,6 +26,8 @@ pub(crate) enum Error {
         #[source]
         source: io::Error,
     },
+    #[error("{topic}: {text}")]
+    Finding { topic: &'static str, text: String },
     #[error("Seedbed does not support {0}: its guest images and machines need an x86-64 processor")]
     Architecture(&'static str),
     #[error(

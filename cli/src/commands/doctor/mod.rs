@@ -38,9 +38,7 @@ pub(super) fn before_up(
     let facts = Facts::read(instance, args)?;
     for Finding { level, topic, text } in findings::all(&facts) {
         match level {
-            Level::Error => {
-                return Err(Error::Api { purpose: format!("pass the check of {topic}"), cause: text });
-            }
+            Level::Error => return Err(Error::Finding { topic, text }),
             Level::Warning => console.print_step("doctor", &format!("warning, {topic}: {text}")),
             Level::Note | Level::Ok => {}
         }
