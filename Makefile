@@ -87,7 +87,7 @@ e2e-upgrade: ## Test all outcomes of an upgrade on container machines (NEXT=v1.3
 	@hack/test --upgrade
 
 .PHONY: e2e-host
-e2e-host: ## Install and use the package on an emulated Debian 13 laptop (about an hour)
+e2e-host: ## Install and use the package on an emulated Debian 13 laptop (more than an hour)
 	@hack/e2e-host
 
 SEEDS ?= 1000

@@ -30,8 +30,9 @@ spec:
           ports:
             - {name: web, containerPort: 8000}
             - {name: websecure, containerPort: 8443}
-          readinessProbe: {httpGet: {path: /ping, port: 9000}, periodSeconds: 2}
-          livenessProbe: {httpGet: {path: /ping, port: 9000}, failureThreshold: 5}
+          readinessProbe: {httpGet: {path: /ping, port: 9000}, periodSeconds: 2, timeoutSeconds: 10}
+          # On emulated processors, Traefik needs minutes to start.
+          livenessProbe: {httpGet: {path: /ping, port: 9000}, timeoutSeconds: 10, failureThreshold: 30}
           resources: {{ .Values.resources | toJson }}
           securityContext:
             runAsNonRoot: true
