@@ -3,8 +3,7 @@
 //! Kubernetes accepts such objects without an error, and they wait forever. On production clusters they work, so people do
 //! not expect that something is missing.
 //!
-//! The rules read the objects as JSON. The caller lists them: the operator with its client, and `kubectl seedbed check`
-//! with kubectl.
+//! The rules read the objects as JSON. The caller lists them: the operator, or `kubectl seedbed check`.
 
 mod budgets;
 mod claims;
