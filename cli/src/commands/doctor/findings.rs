@@ -11,6 +11,8 @@ const GIB: u64 = 1 << 30;
 const MIN_MEMORY_GIB: u64 = 7;
 /// A release with its images, or the disks of the sample.
 const MIN_FREE_GIB: u64 = 12;
+/// What an instance that has its disks needs to go on.
+const MIN_RESERVE_GIB: u64 = 2;
 /// What the guest image sets.
 const GUEST_INOTIFY: (u64, u64) = (8192, 524_288);
 /// The default of Linux. libvirt, its DNS servers and the seed each need instances.
@@ -97,11 +99,16 @@ fn disk(facts: &Facts) -> (Level, String) {
         return (Level::Note, "cannot read the free space".to_owned());
     };
     let found = format!("{} GiB are free for {}", free / GIB, dir.display());
-    if free / GIB >= MIN_FREE_GIB {
+    let (needed, user) = if facts.range.is_some() {
+        (MIN_RESERVE_GIB, "the instance")
+    } else {
+        (MIN_FREE_GIB, "the sample cluster")
+    };
+    if free / GIB >= needed {
         return (Level::Ok, found);
     }
     let remedy = "Free some space, or set SEEDBED_STATE and SEEDBED_CACHE to directories on another disk";
-    (Level::Warning, format!("{found}, and the sample cluster needs {MIN_FREE_GIB}. {remedy}"))
+    (Level::Warning, format!("{found}, and {user} needs {needed}. {remedy}"))
 }
 
 fn firewall(facts: &Facts) -> (Level, String) {
@@ -222,6 +229,13 @@ mod tests {
             ("10.64.0.0/16".parse().unwrap(), "seedbed-0".to_owned()),
             (to.parse().unwrap(), "tun0".to_owned()),
         ]
+    }
+
+    #[test]
+    fn existing_instance_needs_no_room_for_another_sample() {
+        let facts = Facts { free_space: vec![("/var/lib/seedbed/default".into(), 5 * GIB)], ..laptop() };
+        assert_eq!(disk(&facts).0, Level::Warning);
+        assert_eq!(disk(&Facts { range: "10.64.0.0/16".parse().ok(), ..facts }).0, Level::Ok);
     }
 
     #[test]
