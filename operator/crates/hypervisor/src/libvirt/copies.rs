@@ -110,13 +110,12 @@ impl Session {
         if !pool.autostart().map_err(map_error)? {
             pool.set_autostart(true).map_err(map_error)?;
         }
-        if !pool.is_active().map_err(map_error)? {
-            pool.build(0).map_err(map_error)?;
-            if let Err(error) = pool.create(0)
-                && !pool.is_active().map_err(map_error)?
-            {
-                return Err(self.map_error(&error));
-            }
+        // Another machine may start the pool at the same time, and an active pool cannot be built.
+        if !pool.is_active().map_err(map_error)?
+            && let Err(error) = pool.build(0).and_then(|()| pool.create(0))
+            && !pool.is_active().map_err(map_error)?
+        {
+            return Err(self.map_error(&error));
         }
         Ok(pool)
     }
