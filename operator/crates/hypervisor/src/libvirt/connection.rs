@@ -23,17 +23,14 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// (<https://libvirt.org/news.html#v9-0-0-2023-01-16>).
 const MIN_BLOCK_COMMIT_VERSION: u32 = 9_000_000;
 
-/// The first libvirt version whose AppArmor profiles let QEMU commit an overlay: 12.1.0. Earlier ones deny writes to all backing files
-/// whenever they create a profile anew (<https://gitlab.com/libvirt/libvirt/-/work_items/806>). Some also forget disks of storage pools.
-const MIN_APPARMOR_VERSION: u32 = 12_001_000;
-
 /// An open connection.
 #[derive(Clone)]
 pub(super) struct Connection {
     pub connect: Connect,
     pub driver: Driver,
     pub supports_snapshots: bool,
-    /// Whether the host confines QEMU with AppArmor profiles that keep it from using its disks.
+    /// Whether the host confines QEMU with AppArmor. libvirt's profiles leave out disks of storage pools. Before version 12.1, they also deny
+    /// the writes of a block commit (<https://gitlab.com/libvirt/libvirt/-/work_items/806>).
     pub apparmor_denies_disks: bool,
 }
 
@@ -204,8 +201,6 @@ fn open(uri: &str) -> Result<Connection, Error> {
         Driver::Lxc => true,
         Driver::Test => false,
     };
-    let apparmor_denies_disks = driver == Driver::Qemu
-        && connect.lib_version()? < MIN_APPARMOR_VERSION
-        && has_apparmor(&connect.capabilities()?);
+    let apparmor_denies_disks = driver == Driver::Qemu && has_apparmor(&connect.capabilities()?);
     Ok(Connection { connect, driver, supports_snapshots, apparmor_denies_disks })
 }

@@ -151,7 +151,7 @@ impl Session {
         Ok((has_snapshot || self.can_commit(found)).then_some(has_snapshot))
     }
 
-    /// Returns false for a confined domain that an earlier release defined: its snapshot could never be committed.
+    /// Returns false for a confined domain that an earlier release defined: its profile can deny the commit for ever.
     fn can_commit(&self, domain: &DomainXml) -> bool {
         !self.apparmor_denies_disks || domain.without_apparmor
     }
