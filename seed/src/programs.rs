@@ -46,9 +46,12 @@ pub(crate) fn keep(instance: &Instance, program: &Path, name: &str) -> Result<Pa
 /// tools are new.
 pub(crate) fn keep_seed(instance: &Instance, requested: &Path, plugin: &Path) -> Result<bool> {
     let record = instance.path("programs.json");
-    let version = version_of(&requested.join("kube-apiserver"))?;
-    let newest =
-        newest(files::read_json(&record)?, Programs { dir: requested.to_owned(), version: version.clone() });
+    let current = files::read_json::<Programs>(&record)?;
+    let version = match current.as_ref().filter(|current| current.dir == requested) {
+        Some(current) => current.version.clone(),
+        None => version_of(&requested.join("kube-apiserver"))?,
+    };
+    let newest = newest(current, Programs { dir: requested.to_owned(), version: version.clone() });
     // The record comes first: after an interruption, no copy may be newer than it says.
     files::write_json(&record, &newest)?;
     if newest.dir.exists() {
@@ -135,6 +138,17 @@ mod tests {
         std::fs::remove_dir_all(&new).unwrap();
         assert!(!keep_seed(&instance, &old, &old.join("kubectl")).unwrap());
         assert!(std::fs::read_to_string(instance.bin_dir().join("kubectl")).unwrap().contains("v1.35.4"));
+    }
+
+    #[test]
+    fn unchanged_programs_are_not_run() {
+        let root = temp_dir("programs-unchanged");
+        let instance = Instance::with_root(&root, "t").unwrap();
+        files::create_dir(&instance.dir()).unwrap();
+        let dir = release(&root, "v1.35.4");
+        keep_seed(&instance, &dir, &dir.join("kubectl")).unwrap();
+        files::write(&dir.join("kube-apiserver"), b"cannot be run", files::PUBLIC).unwrap();
+        assert!(!keep_seed(&instance, &dir, &dir.join("kubectl")).unwrap());
     }
 
     #[test]
