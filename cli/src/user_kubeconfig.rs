@@ -17,8 +17,13 @@ use tempfile::NamedTempFile;
 
 use crate::{error::Error, privileges::invoking_user};
 
-/// Returns the file that kubectl would change. Returns `None` if the user has selected only kubeconfigs of instances.
-pub(crate) fn default_path() -> Option<PathBuf> {
+/// Returns the named file, or else the one that kubectl would change. Returns `None` if the user has selected only kubeconfigs of
+/// instances.
+pub(crate) fn path(named: Option<&Path>) -> Option<PathBuf> {
+    named.map(Path::to_owned).or_else(default_path).filter(|file| Instance::of_kubeconfig(file).is_none())
+}
+
+fn default_path() -> Option<PathBuf> {
     match env::var_os("KUBECONFIG").filter(|paths| !paths.is_empty()) {
         Some(paths) => env::split_paths(&paths)
             .find(|path| path != Path::new("") && Instance::of_kubeconfig(path).is_none()),

@@ -27,9 +27,7 @@ pub(super) async fn contexts(
     file: Option<&Path>,
     console: &Console,
 ) -> Result<(), Error> {
-    let file = file.map_or_else(user_kubeconfig::default_path, |file| Some(file.to_owned()));
-    let file = file.filter(|file| Instance::of_kubeconfig(file).is_none());
-    let file = seed.instance.as_ref().and_then(linked_file).or(file);
+    let file = seed.instance.as_ref().and_then(linked_file).or_else(|| user_kubeconfig::path(file));
     if args.remove {
         if let Some(file) = &file {
             remove(&seed.address, file, console)?;

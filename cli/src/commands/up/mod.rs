@@ -89,13 +89,8 @@ fn kubeconfig_for_contexts(
     named: Option<&Path>,
     console: &Console,
 ) -> Result<Option<PathBuf>, Error> {
-    let file = named.map_or_else(user_kubeconfig::default_path, |file| Some(file.to_owned()));
-    let is_open = |file: &PathBuf| {
-        !args.no_contexts
-            && Instance::of_kubeconfig(file).is_none()
-            && contexts::linked_file(instance).is_none()
-    };
-    let Some(file) = file.filter(is_open) else { return Ok(None) };
+    let is_open = !args.no_contexts && contexts::linked_file(instance).is_none();
+    let Some(file) = user_kubeconfig::path(named).filter(|_| is_open) else { return Ok(None) };
     let question = format!("Add the contexts of the clusters to {}, until `down`?", file.display());
     let is_wanted = args.contexts
         || named.is_some()
