@@ -126,6 +126,9 @@ pub(crate) enum Command {
     /// Make the names of clusters resolve on this machine. The supervisor starts it.
     #[command(hide = true)]
     PublishNames,
+    /// Let machines read the instance's registry. The supervisor starts it.
+    #[command(hide = true)]
+    ServeRegistry,
     /// Print a script with which a shell completes `kubectl-seedbed`.
     Completion {
         /// The shell.
@@ -184,10 +187,20 @@ pub(crate) struct NodeArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ImageCommand {
-    /// Make an image available to all clusters of the instance.
+    /// Put an image on all nodes of the instance, and on those that join later.
     Load {
         /// The name of an image in Docker or Podman, or an archive that `docker save` or `podman save` has written.
         image: String,
+    },
+    /// List the loaded images.
+    #[command(visible_alias = "ls")]
+    List,
+    /// Remove loaded images from all nodes and from the instance's registry. Running pods keep running.
+    #[command(visible_alias = "rm")]
+    Remove {
+        /// The name of a loaded image, such as `web:dev`.
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
     },
 }
 

@@ -34,6 +34,10 @@ pub(crate) enum Error {
         "{object} is stalled: {reason}: {message}\nFix the object (kubectl --context seed edit {object}), or fix the cause and run the same command again"
     )]
     Stalled { object: String, reason: String, message: String },
+    #[error(
+        "node {node} does not have the loaded images: {message}\nThe operator keeps trying; status.images of its DevMachine shows the result"
+    )]
+    Images { node: String, message: String },
     #[error("ClusterUpgrade {upgrade} was not approved: {reason}")]
     NotApproved { upgrade: String, reason: String },
     #[error("found no node {node}, expected {expected}")]

@@ -81,6 +81,11 @@ impl SeedCluster {
         Ok(Self { client: client_of(config)?, instance, address, namespace: None })
     }
 
+    /// Returns a client that ignores `--namespace`.
+    pub(crate) fn in_all_namespaces(&self) -> Self {
+        Self { namespace: None, ..self.clone() }
+    }
+
     /// Returns the namespace of an object that the user names.
     pub(crate) fn namespace(&self) -> &str {
         self.namespace.as_deref().unwrap_or(self.client.default_namespace())
@@ -135,7 +140,7 @@ impl SeedCluster {
         let mut access = ClusterAccess::parse(&key.context(), &text).ok_or_else(|| {
             Error::unexpected(
                 format!("the Secret {}/{secret}, key `value`", key.namespace),
-                "invalid YAML",
+                "no address, certificate and key",
                 "a kubeconfig; delete the Secret, and the operator creates it again",
             )
         })?;

@@ -80,8 +80,12 @@ spec:
                         `https://charts.example/web-1.2.3.tgz`.
                       maxLength: 1024
                       nullable: true
-                      pattern: ^(oci|https?)://[-A-Za-z0-9._~%/:@+]+$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be a URL that starts with oci://, https:// or http://, such as
+                          oci://registry.example/charts/web
+                        rule: self.matches(r'^(oci|https?)://[-A-Za-z0-9._~%/:@+]+$')
                     manifest:
                       description: |-
                         Objects to install instead of a chart: YAML documents, or the `https://` or `http://` URL of a file with them. Helm
@@ -99,8 +103,12 @@ spec:
                         `traefik` for Ingresses and Gateway routes, which needs a provider of load balancers.
                       maxLength: 40
                       minLength: 1
-                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be a name of lower-case letters, digits and hyphens that starts and ends
+                          with a letter or digit, such as web-1
+                        rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                     namespace:
                       description: |-
                         The namespace of the Helm release. If unset, it is the add-on's name. A change uninstalls the release and installs
@@ -108,10 +116,14 @@ spec:
                       maxLength: 63
                       minLength: 1
                       nullable: true
-                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be a name of lower-case letters, digits and hyphens that starts and ends
+                          with a letter or digit, such as web-1
+                        rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                     values:
-                      description: The values of the chart.
+                      description: The values of the chart, at most 120 KiB as JSON.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     version:
@@ -120,8 +132,10 @@ spec:
                         the add-on is installed.
                       maxLength: 64
                       nullable: true
-                      pattern: ^[A-Za-z0-9][-A-Za-z0-9.+]*$
                       type: string
+                      x-kubernetes-validations:
+                      - message: must be one version of the chart and no range, such as 1.2.3
+                        rule: self.matches(r'^[A-Za-z0-9][-A-Za-z0-9.+]*$')
                   required:
                   - name
                   type: object
@@ -180,7 +194,7 @@ spec:
                   values:
                     description: |-
                       The values of the Helm chart of `Flannel`, `Cilium` or `Calico`. They override what Seedbed sets, such as the pod CIDR.
-                      A change updates the pod network.
+                      A change updates the pod network. They are at most 120 KiB as JSON.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
@@ -203,18 +217,26 @@ spec:
                           password.
                         maxLength: 1024
                         nullable: true
-                        pattern: >-
-                          ^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL that starts with http:// or https:// and has no user name or
+                            query, such as https://mirror.example:5000
+                          rule: >-
+                            self.matches(r'^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$')
                       https:
                         description: >-
                           The URL of the proxy for registries with `https://`, without a user name and
                           password.
                         maxLength: 1024
                         nullable: true
-                        pattern: >-
-                          ^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL that starts with http:// or https:// and has no user name or
+                            query, such as https://mirror.example:5000
+                          rule: >-
+                            self.matches(r'^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$')
                       noProxy:
                         description: |-
                           Hosts, domains and IP ranges that are reached without the proxy. Mirrors with IP addresses, and the
@@ -222,8 +244,10 @@ spec:
                         items:
                           maxLength: 253
                           minLength: 1
-                          pattern: ^[-A-Za-z0-9.*:/\[\]]+$
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be one host, domain or IP range, such as .corp.example or 10.0.0.0/8
+                            rule: self.matches(r'^[-A-Za-z0-9.*:/\[\]]+$')
                         maxItems: 64
                         type: array
                     type: object
@@ -241,9 +265,13 @@ spec:
                             is tried last.
                           items:
                             maxLength: 1024
-                            pattern: >-
-                              ^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$
                             type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be a URL that starts with http:// or https:// and has no user name or
+                                query, such as https://mirror.example:5000
+                              rule: >-
+                                self.matches(r'^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$')
                           maxItems: 8
                           minItems: 1
                           type: array
@@ -254,8 +282,13 @@ spec:
                             list.
                           maxLength: 253
                           minLength: 1
-                          pattern: ^([A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?(:[0-9]{1,5})?|_default)$
                           type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be _default, or a host with an optional port and without a scheme, such as
+                              docker.io
+                            rule: >-
+                              self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?(:[0-9]{1,5})?|_default)$')
                       required:
                       - endpoints
                       - registry
@@ -276,13 +309,23 @@ spec:
                           description: The name of the certificate's file on the nodes.
                           maxLength: 63
                           minLength: 1
-                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be a name of lower-case letters, digits and hyphens that starts and ends
+                              with a letter or digit, such as web-1
+                            rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                         pem:
                           description: The certificate in PEM format.
                           maxLength: 65536
-                          pattern: ^-----BEGIN CERTIFICATE-----[\s\S]+-----END CERTIFICATE-----\s*$
                           type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be a certificate in PEM format and nothing else, such as `openssl x509 -in
+                              ca.crt` prints
+                            rule: >-
+                              self.startsWith('-----BEGIN CERTIFICATE-----') &&
+                              self.trim().endsWith('-----END CERTIFICATE-----')
                       required:
                       - name
                       - pem
@@ -339,9 +382,12 @@ spec:
                                 `/dev/disk/by-id/virtio-<name>`.
                               maxLength: 20
                               minLength: 1
-                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                               type: string
                               x-kubernetes-validations:
+                              - message: >-
+                                  must be a name of lower-case letters, digits and hyphens that starts and ends
+                                  with a letter or digit, such as web-1
+                                rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                               - message: "names that start with seedbed are reserved: upgrades attach disks with such names"
                                 rule: "!self.startsWith('seedbed')"
                             size:
@@ -381,8 +427,12 @@ spec:
                   nodeLabels:
                     additionalProperties:
                       maxLength: 63
-                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be empty, or letters, digits, -, _ and . that start and end with a letter
+                          or digit, such as web-1
+                        rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
                     description: Labels of the control plane's nodes, in addition to those that kubeadm sets.
                     maxProperties: 64
                     type: object
@@ -417,15 +467,23 @@ spec:
                           description: The key of the taint.
                           maxLength: 316
                           minLength: 1
-                          pattern: >-
-                            ^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                           type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be a name of at most 63 characters with an optional DNS domain, such as
+                              tier or example.com/tier
+                            rule: >-
+                              self.matches(r'^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
                         value:
                           description: The value of the taint.
                           maxLength: 63
                           nullable: true
-                          pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$
                           type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be empty, or letters, digits, -, _ and . that start and end with a letter
+                              or digit, such as web-1
+                            rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
                       required:
                       - effect
                       - key
@@ -470,7 +528,7 @@ spec:
                   The DNS name or IPv4 address at which nodes and users reach the API server, without a port (which is 6443). If unset,
                   this is the second address of the node CIDR, which moves to another control plane if its machine fails. A name leads
                   there: the DNS server of the cluster's network has a record for it, and others need one. An address has to be that of a
-                  load balancer that forwards connections there.
+                  load balancer that forwards connections there. No other cluster may have the same endpoint.
                 maxLength: 253
                 type: string
                 x-kubernetes-validations:
@@ -502,9 +560,9 @@ spec:
                       nullable: true
                       type: string
                     contentFrom:
-                      description: >-
-                        The Secret that contains the text of the file. Use it for text that must not be
-                        in the spec.
+                      description: |-
+                        The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot be a key or
+                        a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
                       nullable: true
                       properties:
                         key:
@@ -524,16 +582,21 @@ spec:
                     path:
                       description: The absolute path on the node.
                       maxLength: 1024
-                      pattern: ^(/([^/.\x00][^/\x00]*|\.[^/.\x00][^/\x00]*|\.\.[^/\x00]+))+$
                       type: string
                       x-kubernetes-validations:
+                      - message: >-
+                          must be an absolute path without empty parts, . and .., such as
+                          /etc/example/a.conf
+                        rule: self.matches(r'^(/([^/.\x00][^/\x00]*|\.[^/.\x00][^/\x00]*|\.\.[^/\x00]+))+$')
                       - message: "belongs to Seedbed, kubeadm or the system, which would replace the file: choose another path"
                         rule: "!self.matches('^(/dev|/proc|/sys|(/var)?/run/seedbed|/etc/seedbed|/var/lib/(containerd|etcd|seedbed))/|^/etc/kubernetes/(((super-)?admin|(bootstrap-)?kubelet|controller-manager|scheduler)[.]conf|manifests/(etcd|kube-(apiserver|controller-manager|scheduler))[.]yaml)$|^/etc/kubernetes/pki/(((front-proxy-|etcd/)?ca|apiserver(-etcd-client|-kubelet-client)?|front-proxy-client|etcd/(server|peer|healthcheck-client))[.](crt|key)|sa[.](key|pub))$|^/etc/keepalived/(keepalived[.]conf|check-api-server)$|^/var/lib/kubelet/(pki/|(instance-)?config[.]yaml$|kubeadm-flags[.]env$)|/([0-9]+-)?seedbed[^/]*$')"
                     permissions:
                       description: The permissions in octal notation. Defaults to `0644`.
                       maxLength: 4
-                      pattern: ^0?[0-7]{3}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: must be three octal digits in quotes, such as "0644"
+                        rule: self.matches(r'^0?[0-7]{3}$')
                   required:
                   - path
                   type: object
@@ -634,8 +697,11 @@ spec:
                     description: The DNS domain of the cluster's Services. Defaults to `cluster.local`.
                     maxLength: 253
                     minLength: 1
-                    pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a DNS name in lower case without a final dot, such as cluster.local
+                      rule: >-
+                        self.matches(r'^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$')
                   nodeCIDR:
                     description: >-
                       The IPv4 range for machines. If unset, the cluster gets a free /24 of the
@@ -743,10 +809,13 @@ spec:
                       guest image, `debian`, who can use sudo.
                     items:
                       maxLength: 4096
-                      pattern: >-
-                        ^([^\n]+
-                        )?(ssh-(rsa|ed25519|dss)|ecdsa-sha2-nistp(256|384|521)|sk-(ssh-ed25519|ecdsa-sha2-nistp256)@openssh\.com) AAAA[A-Za-z0-9+/]*=*( [^\n]*)?\n?$
                       type: string
+                      x-kubernetes-validations:
+                      - message: must be one line with a public key, such as ssh-ed25519 AAAAC3Nza… me@laptop
+                        rule: >-
+                          self.matches(r'^([^\n]+
+                          )?(ssh-(rsa|ed25519|dss)|ecdsa-sha2-nistp(256|384|521)|sk-(ssh-ed25519|ecdsa-sha2-nistp256)@openssh\.com) AAAA[A-Za-z0-9+/]*=*(
+                          [^\n]*)?\n?$')
                     maxItems: 32
                     type: array
                 type: object
@@ -770,8 +839,10 @@ spec:
                       `v1.36.3`.
                     maxLength: 20
                     nullable: true
-                    pattern: ^v1\.[0-9]{1,3}\.[0-9]{1,3}$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be a Kubernetes version with a leading v and three numbers, such as v1.35.4
+                      rule: self.matches(r'^v1\.[0-9]{1,3}\.[0-9]{1,3}$')
                 type: object
                 x-kubernetes-validations:
                 - message: "upgrade.approvedVersion has no effect unless upgrade.approval is Manual: set it to Manual, or remove upgrade.approvedVersion"
@@ -791,8 +862,10 @@ spec:
                   The Kubernetes version, such as `v1.35.4`. A `KubernetesRelease` with this version must exist. Setting
                   a newer version upgrades the cluster.
                 maxLength: 20
-                pattern: ^v1\.[0-9]{1,3}\.[0-9]{1,3}$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a Kubernetes version with a leading v and three numbers, such as v1.35.4
+                  rule: self.matches(r'^v1\.[0-9]{1,3}\.[0-9]{1,3}$')
             required:
             - controlPlane
             - hostRef

@@ -91,18 +91,26 @@ spec:
                           password.
                         maxLength: 1024
                         nullable: true
-                        pattern: >-
-                          ^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL that starts with http:// or https:// and has no user name or
+                            query, such as https://mirror.example:5000
+                          rule: >-
+                            self.matches(r'^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$')
                       https:
                         description: >-
                           The URL of the proxy for registries with `https://`, without a user name and
                           password.
                         maxLength: 1024
                         nullable: true
-                        pattern: >-
-                          ^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL that starts with http:// or https:// and has no user name or
+                            query, such as https://mirror.example:5000
+                          rule: >-
+                            self.matches(r'^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$')
                       noProxy:
                         description: |-
                           Hosts, domains and IP ranges that are reached without the proxy. Mirrors with IP addresses, and the
@@ -110,8 +118,10 @@ spec:
                         items:
                           maxLength: 253
                           minLength: 1
-                          pattern: ^[-A-Za-z0-9.*:/\[\]]+$
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be one host, domain or IP range, such as .corp.example or 10.0.0.0/8
+                            rule: self.matches(r'^[-A-Za-z0-9.*:/\[\]]+$')
                         maxItems: 64
                         type: array
                     type: object
@@ -129,9 +139,13 @@ spec:
                             is tried last.
                           items:
                             maxLength: 1024
-                            pattern: >-
-                              ^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$
                             type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be a URL that starts with http:// or https:// and has no user name or
+                                query, such as https://mirror.example:5000
+                              rule: >-
+                                self.matches(r'^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$')
                           maxItems: 8
                           minItems: 1
                           type: array
@@ -142,8 +156,13 @@ spec:
                             list.
                           maxLength: 253
                           minLength: 1
-                          pattern: ^([A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?(:[0-9]{1,5})?|_default)$
                           type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be _default, or a host with an optional port and without a scheme, such as
+                              docker.io
+                            rule: >-
+                              self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?(:[0-9]{1,5})?|_default)$')
                       required:
                       - endpoints
                       - registry
@@ -164,13 +183,23 @@ spec:
                           description: The name of the certificate's file on the nodes.
                           maxLength: 63
                           minLength: 1
-                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be a name of lower-case letters, digits and hyphens that starts and ends
+                              with a letter or digit, such as web-1
+                            rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                         pem:
                           description: The certificate in PEM format.
                           maxLength: 65536
-                          pattern: ^-----BEGIN CERTIFICATE-----[\s\S]+-----END CERTIFICATE-----\s*$
                           type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be a certificate in PEM format and nothing else, such as `openssl x509 -in
+                              ca.crt` prints
+                            rule: >-
+                              self.startsWith('-----BEGIN CERTIFICATE-----') &&
+                              self.trim().endsWith('-----END CERTIFICATE-----')
                       required:
                       - name
                       - pem
@@ -190,6 +219,22 @@ spec:
                 maximum: 10000.0
                 minimum: 1.0
                 type: integer
+              images:
+                description: |-
+                  Images that every node on this host has, so that pods run them with any pull policy. Each is a full name with tag and digest,
+                  such as `docker.io/library/web:dev@sha256:2c26…`. Nodes pull them through the mirrors in `containerd`, and remove those that
+                  leave the list. `kubectl seedbed image load` and `image remove` change the list.
+                items:
+                  maxLength: 512
+                  type: string
+                  x-kubernetes-validations:
+                  - message: >-
+                      must be a full name with registry, tag and digest, such as
+                      docker.io/library/web:dev@sha256:2c26b46b…
+                    rule: >-
+                      self.matches('^[A-Za-z0-9][-A-Za-z0-9.:]*/[-a-z0-9._/]+:[-A-Za-z0-9._]+@sha256:[0-9a-f]{64}$')
+                maxItems: 128
+                type: array
               libvirt:
                 description: How to connect to libvirt on the host. Set either this field or `simulated`.
                 nullable: true
@@ -214,8 +259,12 @@ spec:
                       `domainType: lxc`.
                     maxLength: 1024
                     minLength: 1
-                    pattern: ^(qemu|lxc|test)(\+(unix|ssh|tls|tcp))?://
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a URI of libvirt's driver qemu, lxc or test, such as qemu:///system or
+                        qemu+ssh://user@host/system
+                      rule: self.matches(r'^(qemu|lxc|test)(\+(unix|ssh|tls|tcp))?://')
                 required:
                 - domainType
                 - storagePool
@@ -232,8 +281,12 @@ spec:
                     description: The address of the registry as users reach it, such as `localhost:5000`.
                     maxLength: 253
                     minLength: 1
-                    pattern: ^[A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?(:[0-9]{1,5})?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a host with an optional port and without a scheme, such as
+                        localhost:5000
+                      rule: self.matches(r'^[A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?(:[0-9]{1,5})?$')
                 required:
                 - host
                 type: object
@@ -402,8 +455,10 @@ spec:
                       `/run/seedbed/simulator.sock`.
                     maxLength: 107
                     minLength: 2
-                    pattern: ^/
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be an absolute path, such as /run/seedbed/simulator.sock
+                      rule: self.matches(r'^/')
                   storage:
                     default: 4Ti
                     description: The size of the storage pool, as a quantity. Defaults to `4Ti`.

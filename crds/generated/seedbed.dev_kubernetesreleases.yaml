@@ -92,8 +92,10 @@ spec:
                     digest:
                       description: The digest of the image's manifest.
                       maxLength: 80
-                      pattern: ^sha256:[0-9a-f]{64}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: "must be sha256: and 64 hexadecimal digits in lower case, such as sha256:2c26b46b…"
+                        rule: self.matches(r'^sha256:[0-9a-f]{64}$')
                     name:
                       description: The name and tag of the image.
                       maxLength: 512
@@ -117,9 +119,12 @@ spec:
                         description: The SHA-256 digest of the file, in lowercase hexadecimal notation.
                         maxLength: 64
                         minLength: 64
-                        pattern: ^[0-9a-f]{64}$
                         type: string
                         x-kubernetes-validations:
+                        - message: >-
+                            must be 64 hexadecimal digits in lower case, such as the first word that
+                            sha256sum prints
+                          rule: self.matches(r'^[0-9a-f]{64}$')
                         - message: "cannot be changed, because machines depend on this file: create another KubernetesRelease"
                           rule: self == oldSelf
                       url:
@@ -127,8 +132,12 @@ spec:
                           The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
                           operator's machine.
                         maxLength: 2048
-                        pattern: ^(file:///|https?://)[^\s]+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL without spaces that starts with file:///, https:// or http://,
+                            such as file:///srv/disk.qcow2
+                          rule: self.matches(r'^(file:///|https?://)[^\s]+$')
                     required:
                     - sha256
                     - url
@@ -141,9 +150,12 @@ spec:
                         description: The SHA-256 digest of the file, in lowercase hexadecimal notation.
                         maxLength: 64
                         minLength: 64
-                        pattern: ^[0-9a-f]{64}$
                         type: string
                         x-kubernetes-validations:
+                        - message: >-
+                            must be 64 hexadecimal digits in lower case, such as the first word that
+                            sha256sum prints
+                          rule: self.matches(r'^[0-9a-f]{64}$')
                         - message: "cannot be changed, because machines depend on this file: create another KubernetesRelease"
                           rule: self == oldSelf
                       url:
@@ -151,8 +163,12 @@ spec:
                           The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
                           operator's machine.
                         maxLength: 2048
-                        pattern: ^(file:///|https?://)[^\s]+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL without spaces that starts with file:///, https:// or http://,
+                            such as file:///srv/disk.qcow2
+                          rule: self.matches(r'^(file:///|https?://)[^\s]+$')
                     required:
                     - sha256
                     - url
@@ -167,9 +183,12 @@ spec:
                         description: The SHA-256 digest of the file, in lowercase hexadecimal notation.
                         maxLength: 64
                         minLength: 64
-                        pattern: ^[0-9a-f]{64}$
                         type: string
                         x-kubernetes-validations:
+                        - message: >-
+                            must be 64 hexadecimal digits in lower case, such as the first word that
+                            sha256sum prints
+                          rule: self.matches(r'^[0-9a-f]{64}$')
                         - message: "cannot be changed, because machines depend on this file: create another KubernetesRelease"
                           rule: self == oldSelf
                       url:
@@ -177,8 +196,12 @@ spec:
                           The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
                           operator's machine.
                         maxLength: 2048
-                        pattern: ^(file:///|https?://)[^\s]+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL without spaces that starts with file:///, https:// or http://,
+                            such as file:///srv/disk.qcow2
+                          rule: self.matches(r'^(file:///|https?://)[^\s]+$')
                     required:
                     - sha256
                     - url
@@ -187,8 +210,10 @@ spec:
                     description: The command line of the kernel.
                     maxLength: 2048
                     nullable: true
-                    pattern: ^[^\x00-\x08\x0B\x0C\x0E-\x1F]*$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be text without control characters, such as root=/dev/vda rw
+                      rule: self.matches(r'^[^\x00-\x08\x0B\x0C\x0E-\x1F]*$')
                 required:
                 - disk
                 type: object
@@ -209,9 +234,12 @@ spec:
                     description: The SHA-256 digest of the file, in lowercase hexadecimal notation.
                     maxLength: 64
                     minLength: 64
-                    pattern: ^[0-9a-f]{64}$
                     type: string
                     x-kubernetes-validations:
+                    - message: >-
+                        must be 64 hexadecimal digits in lower case, such as the first word that
+                        sha256sum prints
+                      rule: self.matches(r'^[0-9a-f]{64}$')
                     - message: "cannot be changed, because machines depend on this file: create another KubernetesRelease"
                       rule: self == oldSelf
                   url:
@@ -219,8 +247,12 @@ spec:
                       The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
                       operator's machine.
                     maxLength: 2048
-                    pattern: ^(file:///|https?://)[^\s]+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a URL without spaces that starts with file:///, https:// or http://,
+                        such as file:///srv/disk.qcow2
+                      rule: self.matches(r'^(file:///|https?://)[^\s]+$')
                 required:
                 - sha256
                 - url
@@ -228,8 +260,10 @@ spec:
               version:
                 description: The Kubernetes version.
                 maxLength: 20
-                pattern: ^v1\.[0-9]{1,3}\.[0-9]{1,3}$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a Kubernetes version with a leading v and three numbers, such as v1.35.4
+                  rule: self.matches(r'^v1\.[0-9]{1,3}\.[0-9]{1,3}$')
             required:
             - components
             - guestImage

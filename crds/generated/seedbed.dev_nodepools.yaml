@@ -103,9 +103,9 @@ spec:
                       nullable: true
                       type: string
                     contentFrom:
-                      description: >-
-                        The Secret that contains the text of the file. Use it for text that must not be
-                        in the spec.
+                      description: |-
+                        The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot be a key or
+                        a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
                       nullable: true
                       properties:
                         key:
@@ -125,16 +125,21 @@ spec:
                     path:
                       description: The absolute path on the node.
                       maxLength: 1024
-                      pattern: ^(/([^/.\x00][^/\x00]*|\.[^/.\x00][^/\x00]*|\.\.[^/\x00]+))+$
                       type: string
                       x-kubernetes-validations:
+                      - message: >-
+                          must be an absolute path without empty parts, . and .., such as
+                          /etc/example/a.conf
+                        rule: self.matches(r'^(/([^/.\x00][^/\x00]*|\.[^/.\x00][^/\x00]*|\.\.[^/\x00]+))+$')
                       - message: "belongs to Seedbed, kubeadm or the system, which would replace the file: choose another path"
                         rule: "!self.matches('^(/dev|/proc|/sys|(/var)?/run/seedbed|/etc/seedbed|/var/lib/(containerd|etcd|seedbed))/|^/etc/kubernetes/(((super-)?admin|(bootstrap-)?kubelet|controller-manager|scheduler)[.]conf|manifests/(etcd|kube-(apiserver|controller-manager|scheduler))[.]yaml)$|^/etc/kubernetes/pki/(((front-proxy-|etcd/)?ca|apiserver(-etcd-client|-kubelet-client)?|front-proxy-client|etcd/(server|peer|healthcheck-client))[.](crt|key)|sa[.](key|pub))$|^/etc/keepalived/(keepalived[.]conf|check-api-server)$|^/var/lib/kubelet/(pki/|(instance-)?config[.]yaml$|kubeadm-flags[.]env$)|/([0-9]+-)?seedbed[^/]*$')"
                     permissions:
                       description: The permissions in octal notation. Defaults to `0644`.
                       maxLength: 4
-                      pattern: ^0?[0-7]{3}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: must be three octal digits in quotes, such as "0644"
+                        rule: self.matches(r'^0?[0-7]{3}$')
                   required:
                   - path
                   type: object
@@ -242,9 +247,12 @@ spec:
                             `/dev/disk/by-id/virtio-<name>`.
                           maxLength: 20
                           minLength: 1
-                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
                           x-kubernetes-validations:
+                          - message: >-
+                              must be a name of lower-case letters, digits and hyphens that starts and ends
+                              with a letter or digit, such as web-1
+                            rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                           - message: "names that start with seedbed are reserved: upgrades attach disks with such names"
                             rule: "!self.startsWith('seedbed')"
                         size:
@@ -284,8 +292,12 @@ spec:
               nodeLabels:
                 additionalProperties:
                   maxLength: 63
-                  pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$
                   type: string
+                  x-kubernetes-validations:
+                  - message: >-
+                      must be empty, or letters, digits, -, _ and . that start and end with a letter
+                      or digit, such as web-1
+                    rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
                 description: Labels of the nodes. Changes apply to the running nodes.
                 maxProperties: 64
                 type: object
@@ -318,15 +330,23 @@ spec:
                       description: The key of the taint.
                       maxLength: 316
                       minLength: 1
-                      pattern: >-
-                        ^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be a name of at most 63 characters with an optional DNS domain, such as
+                          tier or example.com/tier
+                        rule: >-
+                          self.matches(r'^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$')
                     value:
                       description: The value of the taint.
                       maxLength: 63
                       nullable: true
-                      pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be empty, or letters, digits, -, _ and . that start and end with a letter
+                          or digit, such as web-1
+                        rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
                   required:
                   - effect
                   - key

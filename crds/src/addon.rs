@@ -42,7 +42,7 @@ pub struct Addon {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub namespace: Option<String>,
-    /// The values of the chart.
+    /// The values of the chart, at most 120 KiB as JSON.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "preserve_unknown_fields")]
     pub values: Map<String, Value>,

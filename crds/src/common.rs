@@ -170,7 +170,8 @@ pub struct NodeFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 65536))]
     pub content: Option<String>,
-    /// The Secret that contains the text of the file. Use it for text that must not be in the spec.
+    /// The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot be a key or
+    /// a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content_from: Option<SecretKeyReference>,
 }

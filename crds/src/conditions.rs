@@ -128,7 +128,9 @@ reasons! {
     InvalidSpec => "Change the field that the message names.",
     /// A patch of kubeadm's configuration cannot be applied, or the patched document is invalid.
     InvalidPatch => "Correct the patch whose number is in the message.",
-    /// A Secret that contains the text of a file does not exist, or lacks the key.
+    /// The cluster runs with a setting that is refused for new clusters.
+    UnsupportedSetting => "Follow the message. If the field cannot be changed, create the cluster again without the setting.",
+    /// A Secret that contains the text of a file does not exist, lacks the key, or holds the keys of a cluster.
     SecretNotFound => "Create the Secret with that key, or change the reference.",
     /// The `DevCluster` in `spec.clusterRef` does not exist.
     ClusterNotFound => "Create the DevCluster, or delete this object.",
@@ -197,6 +199,8 @@ reasons! {
     NodeReady => "Nothing to do.",
     /// The node is not Ready.
     NodeNotReady => "Read the message of the kubelet in the condition's message.",
+    /// The node is short of disk space, memory or process IDs, or its network is not set up, so it takes no new pods.
+    NodeUnderPressure => "Free what the message names, or give the machine more of it.",
     /// The API of the child cluster is unreachable, so the state of its nodes is unknown.
     ChildClusterUnreachable => "Check that the control plane machine is running. In the meantime, the operator deletes and replaces nothing.",
     /// The control plane is not initialized yet.

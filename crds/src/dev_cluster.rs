@@ -75,7 +75,7 @@ pub struct DevClusterSpec {
     /// The DNS name or IPv4 address at which nodes and users reach the API server, without a port (which is 6443). If unset,
     /// this is the second address of the node CIDR, which moves to another control plane if its machine fails. A name leads
     /// there: the DNS server of the cluster's network has a record for it, and others need one. An address has to be that of a
-    /// load balancer that forwards connections there.
+    /// load balancer that forwards connections there. No other cluster may have the same endpoint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "endpoint_host")]
     pub control_plane_endpoint: Option<String>,
@@ -281,7 +281,7 @@ pub struct Cni {
     #[serde(rename = "type", default)]
     pub type_: CniType,
     /// The values of the Helm chart of `Flannel`, `Cilium` or `Calico`. They override what Seedbed sets, such as the pod CIDR.
-    /// A change updates the pod network.
+    /// A change updates the pod network. They are at most 120 KiB as JSON.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "preserve_unknown_fields")]
     pub values: Map<String, Value>,

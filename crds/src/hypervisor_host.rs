@@ -3,7 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::core::Duration;
 use kube::{CustomResource, KubeSchema};
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use crate::cidr;
@@ -70,6 +70,12 @@ pub struct HypervisorHostSpec {
     /// `containerd`, because machines reach it at another address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_registry_hosting: Option<LocalRegistryHosting>,
+    /// Images that every node on this host has, so that pods run them with any pull policy. Each is a full name with tag and digest,
+    /// such as `docker.io/library/web:dev@sha256:2c26…`. Nodes pull them through the mirrors in `containerd`, and remove those that
+    /// leave the list. `kubectl seedbed image load` and `image remove` change the list.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "images")]
+    pub images: Vec<String>,
     /// Memory that is reserved for the host itself, as a quantity. Defaults to `2Gi`.
     #[serde(default = "default_reserved_memory")]
     pub reserved_memory: Quantity,
@@ -96,6 +102,24 @@ pub struct HypervisorHostSpec {
     #[serde(default = "default_orphan_grace")]
     #[schemars(range(min = 60, max = 604_800))]
     pub orphan_grace_period_seconds: i64,
+}
+
+/// The maximum number of entries in `spec.images`.
+pub const MAX_IMAGES: usize = 128;
+
+fn images(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "array",
+        "maxItems": MAX_IMAGES,
+        "items": {
+            "type": "string",
+            "maxLength": 512,
+            "x-kubernetes-validations": [{
+                "rule": "self.matches('^[A-Za-z0-9][-A-Za-z0-9.:]*/[-a-z0-9._/]+:[-A-Za-z0-9._]+@sha256:[0-9a-f]{64}$')",
+                "message": "must be a full name with registry, tag and digest, such as docker.io/library/web:dev@sha256:2c26b46b…"
+            }]
+        }
+    })
 }
 
 fn default_memory_overcommit() -> i32 {

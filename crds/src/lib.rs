@@ -18,6 +18,7 @@ mod kubernetes_release;
 mod labels;
 mod node_pool;
 mod open_enum;
+mod patterns;
 pub mod quantity;
 mod upgrade_checks;
 
@@ -44,7 +45,7 @@ pub use dev_machine::{
 pub use health_check::MachineHealthCheck;
 pub use hypervisor_host::{
     DomainType, HostResources, HypervisorHost, HypervisorHostSpec, HypervisorHostStatus, LibvirtHost,
-    LocalRegistryHosting, OrphanPolicy, OrphanedResource, SimulatedDurations, SimulatedHost,
+    LocalRegistryHosting, MAX_IMAGES, OrphanPolicy, OrphanedResource, SimulatedDurations, SimulatedHost,
 };
 pub use kubernetes_release::{
     Architecture, Artifact, ContainerImage, GuestImage, KubernetesRelease, KubernetesReleaseSpec,
@@ -66,10 +67,14 @@ use kube::CustomResourceExt;
 
 /// Returns all custom resource definitions, as they are installed.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    documented_crds().into_iter().map(open_status).collect()
+    let mut all: Vec<_> = documented_crds().into_iter().map(open_status).collect();
+    for schema in all.iter_mut().flat_map(schemas) {
+        for_each_schema(schema, &mut patterns::explain);
+    }
+    all
 }
 
-/// Returns all definitions for the documentation: the known values of status fields are still an `enum`.
+/// Returns all definitions for the documentation: the known values of status fields are still an `enum`, and patterns no rules.
 pub fn documented_crds() -> Vec<CustomResourceDefinition> {
     [
         DevCluster::crd(),
@@ -200,6 +205,18 @@ mod tests {
         let [in_specs, in_statuses] = closed_fields(crds());
         assert_eq!((in_specs > 0, in_statuses), (true, 0));
         assert!(closed_fields(documented_crds())[1] > 0);
+    }
+
+    #[test]
+    fn no_refusal_is_a_regular_expression() {
+        for schema in crds().iter_mut().flat_map(schemas) {
+            for_each_schema(schema, &mut |field| {
+                assert_eq!(field.pattern, None, "add a message to patterns.rs");
+                for rule in field.x_kubernetes_validations.iter().flatten() {
+                    assert!(rule.message.is_some() || rule.message_expression.is_some(), "{}", rule.rule);
+                }
+            });
+        }
     }
 
     /// Adds the paths of all defaults below the entries of lists.

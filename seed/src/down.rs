@@ -15,6 +15,7 @@ use crate::{
     error::{Error, Result},
     firewall, hosts_file,
     instance::{Instance, LibvirtMode, Settings},
+    isolation,
     kubectl::{CLUSTERS, Kubectl, qualified_name},
     libvirt_cleanup,
     namespace::Namespaces,
@@ -55,6 +56,7 @@ impl Instance {
         if let Some(settings) = self.settings()? {
             self.check_called_from_outside()?;
             self.tear_down(&settings, options, progress)?;
+            isolation::forget(self, &settings)?;
         }
         self.remove_dir()?;
         SlotRegistry::open(self.root())?.release(self.name())?;

@@ -58,9 +58,13 @@ fn rewrite(path: &Path, mark: &str, names: &BTreeMap<String, Ipv4Addr>) -> io::R
     old.clear();
     file.read_to_end(&mut old)?;
     let new = with_names(&old, mark, names);
-    // The lines before the first difference are never written, so a crash cannot damage them.
+    // The lines before the first difference are never written. One write replaces all others, with empty lines for those that the file
+    // loses, so that it is whole even if this process ends before it has shortened the file.
     let same = old.iter().zip(&new).take_while(|(old, new)| old == new).count();
-    file.write_all_at(&new[same..], same as u64)?;
+    let mut rest = new[same..].to_vec();
+    rest.resize(old.len().max(new.len()) - same, b'\n');
+    file.write_all_at(&rest, same as u64)?;
+    file.sync_data()?;
     file.set_len(new.len() as u64)
 }
 

@@ -14,7 +14,7 @@ use crate::{
 /// The parts of a kubeconfig for one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterAccess {
-    /// The name of the context: `seed`, or `<namespace>-<cluster>`.
+    /// The name of the context: `seed`, or that of a child cluster.
     pub context: String,
     /// The field `cluster`, with the server's address.
     pub cluster: Value,
@@ -23,16 +23,29 @@ pub struct ClusterAccess {
 }
 
 impl ClusterAccess {
-    /// Returns the first cluster and user of a kubeconfig, or `None` if the text has none.
+    /// Returns the first cluster and user of a kubeconfig, or `None` if the text has no address, certificate and key.
+    ///
+    /// Takes nothing else. Whoever can write a Secret could otherwise run programs on this machine (`exec`), or have its files sent to a
+    /// server (`tokenFile`).
     pub fn parse(context: &str, kubeconfig: &str) -> Option<Self> {
         // The parser's message could quote the text, which is secret.
         let parsed: Value = serde_saphyr::from_str(kubeconfig).ok()?;
         let (cluster, user) = (parsed.pointer("/clusters/0/cluster")?, parsed.pointer("/users/0/user")?);
-        (cluster.is_object() && user.is_object()).then(|| Self {
+        let texts = |from: &Value, fields: [&str; 2]| {
+            fields
+                .into_iter()
+                .map(|field| Some((field.to_owned(), from[field].as_str()?.to_owned())))
+                .collect::<Option<Value>>()
+        };
+        let mut access = Self {
             context: context.to_owned(),
-            cluster: cluster.clone(),
-            user: user.clone(),
-        })
+            cluster: texts(cluster, ["server", "certificate-authority-data"])?,
+            user: texts(user, ["client-certificate-data", "client-key-data"])?,
+        };
+        if let Some(name) = cluster["tls-server-name"].as_str() {
+            access.cluster["tls-server-name"] = name.into();
+        }
+        Some(access)
     }
 }
 
@@ -82,6 +95,11 @@ pub fn read_seed(instance: &Instance) -> Result<(ClusterAccess, Option<String>)>
         })?;
     let namespace = namespace_of(&found, &SEED_CONTEXT.into());
     Ok((seed, namespace.and_then(|namespace| namespace.as_str().map(str::to_owned))))
+}
+
+/// Returns the names of all contexts.
+pub fn read_contexts(instance: &Instance) -> Result<Vec<String>> {
+    Ok(names(&existing(&instance.kubeconfig())?.unwrap_or_default()["contexts"]))
 }
 
 /// Replaces the contexts of child clusters.
@@ -204,7 +222,7 @@ mod tests {
     }
 
     fn demo() -> ClusterAccess {
-        let text = "clusters: [{name: x, cluster: {server: 'https://10.64.0.2:6443'}}]\nusers: [{name: y, user: {token: t}}]";
+        let text = "clusters: [{name: x, cluster: {server: 'https://10.64.0.2:6443', certificate-authority-data: a, proxy-url: p}}]\nusers: [{name: y, user: {client-certificate-data: c, client-key-data: k, exec: {command: sh}, tokenFile: /f}}]";
         ClusterAccess::parse("default-demo", text).unwrap()
     }
 
@@ -214,7 +232,15 @@ mod tests {
         assert_eq!(names(&merged["contexts"]), ["seed", "default-demo"]);
         assert_eq!(merged["current-context"], "default-demo");
         assert_eq!(merged["clusters"][1]["cluster"]["server"], "https://10.64.0.2:6443");
-        assert_eq!(merged["users"][1]["user"]["token"], "t");
+    }
+
+    #[test]
+    fn secret_contributes_only_address_certificates_and_key() {
+        assert_eq!(demo().user, json!({"client-certificate-data": "c", "client-key-data": "k"}));
+        assert_eq!(
+            demo().cluster,
+            json!({"server": "https://10.64.0.2:6443", "certificate-authority-data": "a"})
+        );
     }
 
     #[test]

@@ -17,7 +17,11 @@ case $event in
     domain=$(sed -n "s/.*<domain name='\([^']*\)'.*/\1/p" <<<"$definition" | head -n 1)
     others=$(sed -n "s/.* value='address=\/\([^/]*\)\/.*/\/\1/p" <<<"$definition" | tr -d '\n')
     address=$(sed -n "s/.*<ip address='\([^']*\)'.*/\1/p" <<<"$definition" | head -n 1)
-    printf 'server=/%s%s/%s\n' "$domain" "$others" "$address" >"$names/$network.network"
+    {
+      printf 'server=/%s%s/%s\n' "$domain" "$others" "$address"
+      # The names below that of an API server are not the cluster's.
+      tr / '\n' <<<"$others" | sed -nE '/\.seedbed\.test$/! s|.+|server=/*.&/#|p'
+    } >"$names/$network.network"
     ;;
   stopped) rm -f "$names/$network.network" ;;
   *) exit 0 ;;

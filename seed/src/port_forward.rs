@@ -29,7 +29,7 @@ use nix::{
 use crate::{
     error::{Error, Result},
     files,
-    instance::{Instance, LibvirtMode, Settings},
+    instance::{Instance, Settings},
     libvirt,
     log::log_line,
     namespace::Namespaces,
@@ -41,24 +41,17 @@ const MAX_CONNECTIONS: usize = 256;
 
 /// Forwards the instance's ports, in background threads.
 pub(crate) fn serve(instance: &Instance, settings: &Settings) -> Result<()> {
-    let loopback = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let registry = settings.registry_port();
-    match settings.mode {
-        LibvirtMode::Namespace => {
-            let namespace = Namespaces::new(instance).net;
-            if !namespace.exists() {
-                return Err(Error::unexpected(
-                    namespace.display().to_string(),
-                    "no such file",
-                    "the instance's network namespace: run `kubectl seedbed up`",
-                ));
-            }
-            for port in [settings.api_port(), settings.metrics_port(), registry] {
-                forward(loopback(port), loopback(port), Some(&namespace))?;
-            }
-        }
-        LibvirtMode::System => drop(forward(loopback(registry), settings.registry_target(), None)?),
-        LibvirtMode::None => {}
+    let namespace = Namespaces::new(instance).net;
+    if !namespace.exists() {
+        return Err(Error::unexpected(
+            namespace.display().to_string(),
+            "no such file",
+            "the instance's network namespace: run `kubectl seedbed up`",
+        ));
+    }
+    for port in [settings.api_port(), settings.metrics_port(), settings.registry_port()] {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        forward(address, address, Some(&namespace))?;
     }
     Ok(())
 }

@@ -1,4 +1,6 @@
 //! The instance's image registry. An image that is loaded into it is available to all clusters of the instance.
+//!
+//! The registry listens on the loopback interface. Machines reach it through a gateway that only reads: see `kubectl seedbed serve-registry`.
 
 use std::{
     collections::BTreeMap,
@@ -14,11 +16,15 @@ use crate::{
     error::Result,
     files, host,
     instance::{Instance, LibvirtMode, Settings},
+    programs,
     supervisor::{Unit, revision_of},
 };
 
 /// The name of the registry's unit, pid file and log.
 const UNIT: &str = "registry";
+
+/// The same for the gateway.
+const GATEWAY_UNIT: &str = "registry-gateway";
 
 /// The name of the instance's copy of the program, if the machine has none.
 pub(crate) const OWN_PROGRAM: &str = "registry";
@@ -43,25 +49,32 @@ impl Settings {
         Ipv4Addr::new(198, 18, 1, self.slot + 1)
     }
 
-    /// Returns the address on which the registry listens. In its own network namespace, it may listen on all. On the
-    /// machine, the supervisor forwards connections from the loopback address.
-    pub(crate) fn registry_listener(&self) -> SocketAddr {
-        let address = match self.mode {
-            LibvirtMode::Namespace => Ipv4Addr::UNSPECIFIED,
-            LibvirtMode::System | LibvirtMode::None => self.registry_address(),
-        };
-        (address, self.registry_port()).into()
+    /// Returns the address of the registry itself, which accepts images.
+    pub fn registry_listener(&self) -> SocketAddr {
+        (Ipv4Addr::LOCALHOST, self.registry_port()).into()
     }
 
-    /// Returns where the supervisor finds the registry.
-    pub(crate) fn registry_target(&self) -> SocketAddr {
+    /// Returns the address of the gateway.
+    pub fn registry_gateway(&self) -> SocketAddr {
         (self.registry_address(), self.registry_port()).into()
     }
 }
 
-/// Returns the registry's unit.
-pub(crate) fn unit(instance: &Instance, settings: &Settings) -> Result<Unit> {
-    registry_unit(instance, settings, UNIT, &instance.path("registry"), settings.registry_listener(), None)
+/// Returns the units of the registry and of its gateway.
+pub(crate) fn units(instance: &Instance, settings: &Settings) -> Result<[Unit; 2]> {
+    let data = instance.path("registry");
+    let registry = registry_unit(instance, settings, UNIT, &data, settings.registry_listener(), None)?;
+    let program = instance.programs_dir().join(programs::PLUGIN);
+    let gateway = Unit {
+        name: GATEWAY_UNIT.to_owned(),
+        order: registry.order + 1,
+        program: program.display().to_string(),
+        arguments: ["--instance", instance.name(), "serve-registry"].map(str::to_owned).to_vec(),
+        environment: [("SEEDBED_STATE".to_owned(), instance.root().display().to_string())].into(),
+        revision: revision_of(&[&program])?,
+        ..registry.clone()
+    };
+    Ok([registry, gateway])
 }
 
 /// Returns the unit of a registry with this directory and address. It is a cache of `upstream`, if there is one.

@@ -62,7 +62,7 @@ pub(crate) fn units(instance: &Instance, settings: &Settings) -> Result<Vec<Unit
         probes.into_iter().filter_map(|probe| probe.join().ok().flatten()).collect()
     });
     let unit = |cache: &RegistryCache| {
-        let address = SocketAddr::new(settings.registry_listener().ip(), cache.port);
+        let address = SocketAddr::new(settings.registry_address().into(), cache.port);
         let data = instance.path("registry-cache").join(cache.registry);
         let unit =
             registry::registry_unit(instance, settings, &cache.unit_name(), &data, address, Some(cache.url))?;

@@ -44,8 +44,13 @@ pub fn address_ranges() -> impl Iterator<Item = String> {
 
 /// Returns true if the instance has a slot. Creates and locks nothing.
 pub(crate) fn is_allocated(root: &Path, instance: &str) -> Result<bool> {
+    Ok(instances(root)?.iter().any(|found| found == instance))
+}
+
+/// Returns the names of the instances that have a slot. Creates and locks nothing.
+pub(crate) fn instances(root: &Path) -> Result<Vec<String>> {
     let allocated: Option<BTreeMap<String, u8>> = files::read_json(&root.join(FILE))?;
-    Ok(allocated.is_some_and(|allocated| allocated.contains_key(instance)))
+    Ok(allocated.unwrap_or_default().into_keys().collect())
 }
 
 /// The slots of all instances. A value holds the lock on them.

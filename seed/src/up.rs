@@ -214,7 +214,7 @@ impl UpRun<'_> {
         if let Some(program) = &self.options.registry {
             programs::keep(self.instance, program, registry::OWN_PROGRAM)?;
         }
-        units.push(registry::unit(self.instance, self.settings)?);
+        units.extend(registry::units(self.instance, self.settings)?);
         units.extend(registry_cache::units(self.instance, self.settings)?);
         let mut daemon = "this machine's libvirt";
         if self.settings.mode == LibvirtMode::Namespace {
@@ -324,6 +324,10 @@ impl UpRun<'_> {
     fn publish_names(&mut self) -> Result<()> {
         let file = self.options.hosts_file.as_deref().filter(|_| self.settings.mode != LibvirtMode::None);
         if file.is_some() || self.settings.mode == LibvirtMode::System {
+            // The running process could write to the old file once more.
+            if self.instance.hosts_file().as_deref() != file {
+                self.instance.stop_unit(dns::PUBLISHER_UNIT)?;
+            }
             hosts_file::select(self.instance, file)?;
             self.supervise(&[dns::publisher_unit(self.instance)?])?;
         } else {

@@ -34,6 +34,12 @@ mod environment;
 mod high_availability;
 #[path = "e2e/hypervisor.rs"]
 mod hypervisor;
+#[path = "e2e/images.rs"]
+mod images;
+#[path = "e2e/instances.rs"]
+mod instances;
+#[path = "e2e/memory.rs"]
+mod memory;
 #[path = "e2e/network_policies.rs"]
 mod network_policies;
 #[path = "e2e/outages.rs"]
@@ -44,6 +50,8 @@ mod outside;
 mod pod_networks;
 #[path = "e2e/secrets.rs"]
 mod secrets;
+#[path = "e2e/settings.rs"]
+mod settings;
 #[path = "e2e/upgrades.rs"]
 mod upgrades;
 #[path = "e2e/user_data.rs"]
@@ -89,7 +97,17 @@ fn main() -> ExitCode {
         [CONTAINERS, LONG] "workloads: pods reach all networks of the machine" => workloads::machines_networks_are_reachable,
         [SHORT, CONTAINERS] "addons: a Service gets an address, a claim a volume, and an Ingress a certificate" => addons::load_balancer_volume_and_ingress_work,
         [CONTAINERS] "addons: a manifest is installed and removed" => addons::manifest_is_installed_and_removed,
-        [CONTAINERS, LONG] "workloads: an image that is loaded once runs on all nodes" => workloads::loaded_images_run_on_all_nodes,
+        [SHORT, CONTAINERS, LONG] "images: pods run what was loaded" => images::pods_run_what_was_loaded,
+        [CONTAINERS] "images: a node that joins later gets them" => images::later_node_gets_them,
+        [SHORT, CONTAINERS, LONG] "images: machines only read the registry" => images::machines_only_read_the_registry,
+        [CONTAINERS] "instances: do not reach each other" => instances::do_not_reach_each_other,
+        [CONTAINERS] "settings: a kubelet's serving certificate is approved" => settings::serving_certificate_is_approved,
+        [CONTAINERS] "settings: the endpoint is one name, and etcd's port is followed" => settings::endpoint_and_etcd_port_are_followed,
+        [CONTAINERS] "conditions: name disk pressure" => settings::disk_pressure_is_reported,
+        [CONTAINERS] "conditions: have the error of an API server that keeps ending" => settings::ending_api_server_gives_its_error,
+        [CONTAINERS] "conditions: have the error of a kubelet that keeps ending" => settings::ending_kubelet_gives_its_error,
+        [CONTAINERS] "conditions: have the reason of a pod that they wait for" => settings::waiting_pod_gives_its_reason,
+        [CONTAINERS] "memory: does not depend on what a cluster stores" => memory::large_objects_do_not_count,
         [CONTAINERS, LONG] "workloads: an ineffective NetworkPolicy is reported" => workloads::ineffective_network_policy_is_reported,
         [CONTAINERS, LONG] "workers: a pool scales up and down" => workers::pool_scales_up_and_down,
         [CONTAINERS, LONG] "workers: a pod writes to an extra disk" => disks::pod_writes_to_raw_disk,

@@ -14,6 +14,8 @@ mod defaults;
 mod kubectl_output;
 #[path = "api/recoverable_errors.rs"]
 mod recoverable_errors;
+#[path = "api/refusals.rs"]
+mod refusals;
 #[path = "api/validation.rs"]
 mod validation;
 
@@ -26,6 +28,7 @@ fn main() -> ExitCode {
     cases.extend(defaults::cases());
     cases.extend(kubectl_output::cases());
     cases.extend(recoverable_errors::cases());
+    cases.extend(refusals::cases());
     cases.extend(apiserver_conformance::cases());
     cases.extend(addon_script::cases());
     Suite { name: "api", options: EnvironmentOptions::default(), threads: 4, cases }.run()

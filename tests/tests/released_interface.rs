@@ -66,6 +66,17 @@ fn is_subset(part: &Value, whole: &Value) -> bool {
     entries(part).all(|entry| entries(whole).any(|found| found == entry))
 }
 
+/// Returns true if the rule accepts all that the pattern does.
+fn restates(rule: &Value, pattern: &Value) -> bool {
+    let (rule, Some(pattern)) = (rule.as_str().unwrap(), pattern.as_str()) else { return false };
+    match pattern.strip_suffix(r"\s*$").and_then(|rest| rest.strip_prefix('^')?.split_once(r"[\s\S]+")) {
+        Some((first, last)) => {
+            rule == format!("self.startsWith('{first}') && self.trim().endsWith('{last}')")
+        }
+        None => rule == format!("self.matches(r'{pattern}')"),
+    }
+}
+
 /// Returns where today's schema lacks a field of the released one, or may reject or change what that accepted.
 fn breaks(path: &str, released: &Value, today: &Value) -> Vec<String> {
     let (Some(old), Some(new)) = (released.as_object(), today.as_object()) else {
@@ -88,7 +99,9 @@ fn breaks(path: &str, released: &Value, today: &Value) -> Vec<String> {
                 true
             }
             "required" => is_subset(new, old),
-            "x-kubernetes-validations" => is_subset(&rules(new), &rules(old)),
+            "x-kubernetes-validations" => entries(&rules(new)).all(|rule| {
+                entries(&rules(old)).any(|old| old == rule) || restates(rule, &released["pattern"])
+            }),
             "enum" => new.is_null() || (!old.is_null() && is_subset(old, new)),
             limit if limit.starts_with("max") => {
                 new.is_null() || (!old.is_null() && new.as_f64() >= old.as_f64())

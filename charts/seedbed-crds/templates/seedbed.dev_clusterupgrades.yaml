@@ -104,8 +104,10 @@ spec:
                         path:
                           description: The path of the request, with an optional query. Defaults to `/`.
                           maxLength: 1024
-                          pattern: ^/[!-~]*$
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be a path that starts with a slash and has no spaces, such as /healthz
+                            rule: self.matches(r'^/[!-~]*$')
                         service:
                           description: The Service that receives the request.
                           properties:
@@ -113,14 +115,22 @@ spec:
                               description: The name of the Service.
                               maxLength: 63
                               minLength: 1
-                              pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                               type: string
+                              x-kubernetes-validations:
+                              - message: >-
+                                  must be a name of lower-case letters, digits and hyphens that starts with a
+                                  letter, such as web-1
+                                rule: self.matches(r'^[a-z]([-a-z0-9]*[a-z0-9])?$')
                             namespace:
                               description: The namespace of the Service. Defaults to `default`.
                               maxLength: 63
                               minLength: 1
-                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                               type: string
+                              x-kubernetes-validations:
+                              - message: >-
+                                  must be a name of lower-case letters, digits and hyphens that starts and ends
+                                  with a letter or digit, such as web-1
+                                rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                             port:
                               description: The port number of the Service.
                               maximum: 65535.0
@@ -149,8 +159,12 @@ spec:
                           description: The namespace in which the Job is created. Defaults to `default`.
                           maxLength: 63
                           minLength: 1
-                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be a name of lower-case letters, digits and hyphens that starts and ends
+                              with a letter or digit, such as web-1
+                            rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                         template:
                           description: The template of the Job.
                           properties:
@@ -185,8 +199,12 @@ spec:
                       description: The name of the check, unique within the upgrade.
                       maxLength: 40
                       minLength: 1
-                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be a name of lower-case letters, digits and hyphens that starts and ends
+                          with a letter or digit, such as web-1
+                        rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                   required:
                   - name
                   type: object
@@ -273,8 +291,10 @@ spec:
                   The Kubernetes version to upgrade to: a newer patch of the cluster's minor version, or any patch of
                   the next minor version.
                 maxLength: 20
-                pattern: ^v1\.[0-9]{1,3}\.[0-9]{1,3}$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a Kubernetes version with a leading v and three numbers, such as v1.35.4
+                  rule: self.matches(r'^v1\.[0-9]{1,3}\.[0-9]{1,3}$')
             required:
             - clusterRef
             - version

@@ -143,9 +143,12 @@ spec:
                             `/dev/disk/by-id/virtio-<name>`.
                           maxLength: 20
                           minLength: 1
-                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                           type: string
                           x-kubernetes-validations:
+                          - message: >-
+                              must be a name of lower-case letters, digits and hyphens that starts and ends
+                              with a letter or digit, such as web-1
+                            rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                           - message: "names that start with seedbed are reserved: upgrades attach disks with such names"
                             rule: "!self.startsWith('seedbed')"
                         size:
@@ -239,8 +242,10 @@ spec:
               version:
                 description: The Kubernetes version with which the machine is created.
                 maxLength: 20
-                pattern: ^v1\.[0-9]{1,3}\.[0-9]{1,3}$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a Kubernetes version with a leading v and three numbers, such as v1.35.4
+                  rule: self.matches(r'^v1\.[0-9]{1,3}\.[0-9]{1,3}$')
             required:
             - clusterRef
             - hostRef
@@ -314,6 +319,12 @@ spec:
                 - startedAt
                 - token
                 type: object
+              componentError:
+                description: >-
+                  The last error of the kubelet or of a static pod that keeps ending. The
+                  operator looks for one only while the node is not Ready.
+                nullable: true
+                type: string
               conditions:
                 description: The conditions of the machine. `Ready` summarizes them.
                 items:
@@ -374,6 +385,33 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              images:
+                description: >-
+                  The last update of the images in `spec.images` of the host. Absent if the node
+                  never got any.
+                nullable: true
+                properties:
+                  failedAt:
+                    description: When the operator observed that this job failed.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  hash:
+                    description: A hash of the settings.
+                    type: string
+                  message:
+                    description: The last lines of the log of the last job that failed.
+                    nullable: true
+                    type: string
+                  token:
+                    description: >-
+                      The token of the job that applies them in the guest. Absent once they are
+                      applied.
+                    nullable: true
+                    type: string
+                required:
+                - hash
+                type: object
               macAddress:
                 description: The MAC address of the network interface.
                 nullable: true

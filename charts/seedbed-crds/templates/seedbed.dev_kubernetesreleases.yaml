@@ -94,8 +94,10 @@ spec:
                     digest:
                       description: The digest of the image's manifest.
                       maxLength: 80
-                      pattern: ^sha256:[0-9a-f]{64}$
                       type: string
+                      x-kubernetes-validations:
+                      - message: "must be sha256: and 64 hexadecimal digits in lower case, such as sha256:2c26b46b…"
+                        rule: self.matches(r'^sha256:[0-9a-f]{64}$')
                     name:
                       description: The name and tag of the image.
                       maxLength: 512
@@ -119,9 +121,12 @@ spec:
                         description: The SHA-256 digest of the file, in lowercase hexadecimal notation.
                         maxLength: 64
                         minLength: 64
-                        pattern: ^[0-9a-f]{64}$
                         type: string
                         x-kubernetes-validations:
+                        - message: >-
+                            must be 64 hexadecimal digits in lower case, such as the first word that
+                            sha256sum prints
+                          rule: self.matches(r'^[0-9a-f]{64}$')
                         - message: "cannot be changed, because machines depend on this file: create another KubernetesRelease"
                           rule: self == oldSelf
                       url:
@@ -129,8 +134,12 @@ spec:
                           The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
                           operator's machine.
                         maxLength: 2048
-                        pattern: ^(file:///|https?://)[^\s]+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL without spaces that starts with file:///, https:// or http://,
+                            such as file:///srv/disk.qcow2
+                          rule: self.matches(r'^(file:///|https?://)[^\s]+$')
                     required:
                     - sha256
                     - url
@@ -143,9 +152,12 @@ spec:
                         description: The SHA-256 digest of the file, in lowercase hexadecimal notation.
                         maxLength: 64
                         minLength: 64
-                        pattern: ^[0-9a-f]{64}$
                         type: string
                         x-kubernetes-validations:
+                        - message: >-
+                            must be 64 hexadecimal digits in lower case, such as the first word that
+                            sha256sum prints
+                          rule: self.matches(r'^[0-9a-f]{64}$')
                         - message: "cannot be changed, because machines depend on this file: create another KubernetesRelease"
                           rule: self == oldSelf
                       url:
@@ -153,8 +165,12 @@ spec:
                           The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
                           operator's machine.
                         maxLength: 2048
-                        pattern: ^(file:///|https?://)[^\s]+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL without spaces that starts with file:///, https:// or http://,
+                            such as file:///srv/disk.qcow2
+                          rule: self.matches(r'^(file:///|https?://)[^\s]+$')
                     required:
                     - sha256
                     - url
@@ -169,9 +185,12 @@ spec:
                         description: The SHA-256 digest of the file, in lowercase hexadecimal notation.
                         maxLength: 64
                         minLength: 64
-                        pattern: ^[0-9a-f]{64}$
                         type: string
                         x-kubernetes-validations:
+                        - message: >-
+                            must be 64 hexadecimal digits in lower case, such as the first word that
+                            sha256sum prints
+                          rule: self.matches(r'^[0-9a-f]{64}$')
                         - message: "cannot be changed, because machines depend on this file: create another KubernetesRelease"
                           rule: self == oldSelf
                       url:
@@ -179,8 +198,12 @@ spec:
                           The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
                           operator's machine.
                         maxLength: 2048
-                        pattern: ^(file:///|https?://)[^\s]+$
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a URL without spaces that starts with file:///, https:// or http://,
+                            such as file:///srv/disk.qcow2
+                          rule: self.matches(r'^(file:///|https?://)[^\s]+$')
                     required:
                     - sha256
                     - url
@@ -189,8 +212,10 @@ spec:
                     description: The command line of the kernel.
                     maxLength: 2048
                     nullable: true
-                    pattern: ^[^\x00-\x08\x0B\x0C\x0E-\x1F]*$
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be text without control characters, such as root=/dev/vda rw
+                      rule: self.matches(r'^[^\x00-\x08\x0B\x0C\x0E-\x1F]*$')
                 required:
                 - disk
                 type: object
@@ -211,9 +236,12 @@ spec:
                     description: The SHA-256 digest of the file, in lowercase hexadecimal notation.
                     maxLength: 64
                     minLength: 64
-                    pattern: ^[0-9a-f]{64}$
                     type: string
                     x-kubernetes-validations:
+                    - message: >-
+                        must be 64 hexadecimal digits in lower case, such as the first word that
+                        sha256sum prints
+                      rule: self.matches(r'^[0-9a-f]{64}$')
                     - message: "cannot be changed, because machines depend on this file: create another KubernetesRelease"
                       rule: self == oldSelf
                   url:
@@ -221,8 +249,12 @@ spec:
                       The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
                       operator's machine.
                     maxLength: 2048
-                    pattern: ^(file:///|https?://)[^\s]+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a URL without spaces that starts with file:///, https:// or http://,
+                        such as file:///srv/disk.qcow2
+                      rule: self.matches(r'^(file:///|https?://)[^\s]+$')
                 required:
                 - sha256
                 - url
@@ -230,8 +262,10 @@ spec:
               version:
                 description: The Kubernetes version.
                 maxLength: 20
-                pattern: ^v1\.[0-9]{1,3}\.[0-9]{1,3}$
                 type: string
+                x-kubernetes-validations:
+                - message: must be a Kubernetes version with a leading v and three numbers, such as v1.35.4
+                  rule: self.matches(r'^v1\.[0-9]{1,3}\.[0-9]{1,3}$')
             required:
             - components
             - guestImage

@@ -62,7 +62,9 @@ async fn findings(child: &Client, cluster: &State) -> Result<Vec<Finding>, kube:
     let mut inventory = Inventory::new(&get("/apis").await?);
     for (kind, path) in LISTS {
         if inventory.serves(path) {
-            inventory.add(kind, &get(path).await?);
+            for object in get(path).await?["items"].as_array().into_iter().flatten() {
+                inventory.add(kind, object);
+            }
         }
     }
     let mut findings = seedbed_workloads::check(&inventory);

@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kube::ResourceExt;
 use seedbed_crds::DevCluster;
 use seedbed_seed::{
     DEFAULT_NAME, Instance, Outcome,
@@ -16,6 +17,7 @@ use crate::{
     args::ContextsArgs,
     console::Console,
     error::Error,
+    objects::Key,
     seed_cluster::SeedCluster,
     user_kubeconfig::{self, Contexts},
 };
@@ -37,10 +39,10 @@ pub(super) async fn contexts(
     let names = match (&seed.instance, &file) {
         (Some(instance), _) => {
             link(instance, file.as_deref())?;
-            refresh(seed, ContextSelection::Keep, Some(console)).await?
+            refresh(seed, ContextSelection::Keep, console, true).await?
         }
         (None, Some(file)) => {
-            let wanted = children(seed).await?;
+            let wanted = children(seed, &[], console).await?;
             write(&Contexts { seed: &seed.address, wanted: &wanted, select: None }, file, Some(console))?
         }
         (None, None) => {
@@ -68,11 +70,13 @@ pub(super) async fn contexts(
 pub(super) async fn refresh(
     seed: &SeedCluster,
     current: ContextSelection<'_>,
-    console: Option<&Console>,
+    console: &Console,
+    reports_taken_names: bool,
 ) -> Result<Vec<String>, Error> {
     let Some(instance) = &seed.instance else { return Ok(Vec::new()) };
     // `--namespace` must not hide the other clusters, whose contexts would be removed.
-    let children = children(&SeedCluster::of_instance(instance)?).await?;
+    let children =
+        children(&seed.in_all_namespaces(), &kubeconfig::read_contexts(instance)?, console).await?;
     kubeconfig::write_children(instance, &children, current)?;
     let mut wanted = [vec![kubeconfig::read_seed(instance)?.0], children].concat();
     let Some(file) = linked_file(instance) else {
@@ -83,7 +87,11 @@ pub(super) async fn refresh(
     }
     let select =
         if let ContextSelection::Set(name) = current { Some(name_for_user(instance, name)) } else { None };
-    write(&Contexts { seed: &seed.address, wanted: &wanted, select: select.as_deref() }, &file, console)
+    write(
+        &Contexts { seed: &seed.address, wanted: &wanted, select: select.as_deref() },
+        &file,
+        reports_taken_names.then_some(console),
+    )
 }
 
 /// Returns the name of a context in the user's kubeconfig, which can have those of several instances.
@@ -91,12 +99,38 @@ pub(super) fn name_for_user(instance: &Instance, context: &str) -> String {
     if instance.name() == DEFAULT_NAME { context.to_owned() } else { format!("{instance}-{context}") }
 }
 
-async fn children(seed: &SeedCluster) -> Result<Vec<ClusterAccess>, Error> {
+/// Returns the contexts of the child clusters. `existing` are the names of those that the instance has now.
+async fn children(
+    seed: &SeedCluster,
+    existing: &[String],
+    console: &Console,
+) -> Result<Vec<ClusterAccess>, Error> {
+    let mut clusters = seed.list::<DevCluster>().await?;
+    clusters.sort_by_key(ResourceExt::creation_timestamp);
+    let keys: Vec<_> = clusters.iter().map(Key::of).collect();
     let mut children = Vec::new();
-    for cluster in seed.list::<DevCluster>().await? {
-        children.extend(seed.access(&cluster).await?);
+    for (cluster, context) in clusters.iter().zip(context_names(&keys, existing)) {
+        match seed.access(cluster).await {
+            Ok(access) => children.extend(access.map(|access| ClusterAccess { context, ..access })),
+            // One damaged Secret must not take the other clusters away.
+            Err(error @ Error::Unexpected { .. }) => {
+                console.print_error(&format!("warning: no context {context}: {error}"));
+            }
+            Err(error) => return Err(error),
+        }
     }
     Ok(children)
+}
+
+/// Names the contexts of clusters, which are in the order of their age. `team/a-dev` and `team-a/dev` would both be `team-a-dev`, so the
+/// later one is `team-a/dev`. It keeps that name: scripts for the other cluster must not reach it when that one is deleted.
+fn context_names(clusters: &[Key], existing: &[String]) -> Vec<String> {
+    let mut names: Vec<String> = Vec::new();
+    for key in clusters {
+        let (usual, other) = (key.context(), format!("{}/{}", key.namespace, key.name));
+        names.push(if names.contains(&usual) || existing.contains(&other) { other } else { usual });
+    }
+    names
 }
 
 fn write(contexts: &Contexts, file: &Path, console: Option<&Console>) -> Result<Vec<String>, Error> {
@@ -140,4 +174,18 @@ pub(super) fn link(instance: &Instance, file: Option<&Path>) -> Result<(), Error
 
 fn link_path(instance: &Instance) -> PathBuf {
     instance.user_dir().join("linked-kubeconfig")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_colliding_contexts_get_another_name() {
+        let keys = [("team", "a-dev"), ("default", "demo"), ("team-a", "dev")]
+            .map(|(namespace, name)| Key::new::<DevCluster>(namespace, name));
+        let names = context_names(&keys, &[]);
+        assert_eq!(names, ["team-a-dev", "default-demo", "team-a/dev"]);
+        assert_eq!(context_names(&keys[1..], &names), ["default-demo", "team-a/dev"]);
+    }
 }

@@ -10,6 +10,7 @@ mod down;
 mod image;
 mod node;
 mod publish_names;
+mod serve_registry;
 mod shell;
 mod status;
 mod trust;
@@ -18,7 +19,7 @@ mod up;
 use std::process::ExitCode;
 
 use crate::{
-    args::{AddonCommand, Cli, Command, ImageCommand},
+    args::{AddonCommand, Cli, Command},
     console::Console,
     error::Error,
     privileges::become_root,
@@ -43,7 +44,7 @@ pub(crate) async fn run(cli: &Cli, console: &Console) -> Result<ExitCode, Error>
         Command::Down(args) => down::down(&instance, args, console)?,
         Command::Doctor(args) => return doctor::doctor(&instance, args, console),
         Command::Shell => return shell::shell(&instance, console).await,
-        Command::Run { command } => return shell::run(&instance, command).await,
+        Command::Run { command } => return shell::run(&instance, command, console).await,
         Command::Check(args) => return check::check(&seed().await?, args, console).await,
         Command::Status => return status::status(target, console).await,
         Command::Contexts(args) => {
@@ -51,12 +52,13 @@ pub(crate) async fn run(cli: &Cli, console: &Console) -> Result<ExitCode, Error>
         }
         Command::Approve(args) => approve::approve(&seed().await?, args, console).await?,
         Command::Node(command) => node::node(&seed().await?, command, console).await?,
-        Command::Image(ImageCommand::Load { image }) => image::load(&instance, image, console)?,
+        Command::Image(command) => image::image(&instance, command, console).await?,
         Command::Addon(AddonCommand::Load { names }) => addon::load(&instance, names, console).await?,
         Command::Trust(args) => trust::trust(&instance, args, console).await?,
         Command::Completion { shell } => completion::print_script(*shell),
         Command::Complete { words } => completion::print_candidates(words, console),
         Command::Supervise => seedbed_seed::supervise(&instance)?,
+        Command::ServeRegistry => serve_registry::serve_registry(&instance).await?,
         Command::PublishNames => publish_names::publish_names(&instance, console).await?,
     }
     Ok(ExitCode::SUCCESS)

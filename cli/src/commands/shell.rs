@@ -15,7 +15,7 @@ use crate::{console::Console, error::Error, privileges::user_path, seed_cluster:
 /// Opens the user's shell.
 pub(super) async fn shell(instance: &Instance, console: &Console) -> Result<ExitCode, Error> {
     let shell = env::var("SHELL").unwrap_or_else(|_| "/bin/bash".to_owned());
-    let mut command = prepare(instance, &shell).await?;
+    let mut command = prepare(instance, &shell, console).await?;
     console.print(&format!(
         "kubectl, virsh and curl now reach all clusters of the instance {instance}, and `kubectl --context seed` its seed. Type `exit` to leave."
     ));
@@ -23,15 +23,15 @@ pub(super) async fn shell(instance: &Instance, console: &Console) -> Result<Exit
 }
 
 /// Runs a command. A shell runs a single argument; several arguments are a program with its arguments.
-pub(super) async fn run(instance: &Instance, args: &[String]) -> Result<ExitCode, Error> {
+pub(super) async fn run(instance: &Instance, args: &[String], console: &Console) -> Result<ExitCode, Error> {
     match args {
-        [text] => run_to_end(prepare(instance, "/bin/sh").await?.arg("-c").arg(text)),
-        [program, arguments @ ..] => run_to_end(prepare(instance, program).await?.args(arguments)),
+        [text] => run_to_end(prepare(instance, "/bin/sh", console).await?.arg("-c").arg(text)),
+        [program, arguments @ ..] => run_to_end(prepare(instance, program, console).await?.args(arguments)),
         [] => Ok(ExitCode::SUCCESS),
     }
 }
 
-async fn prepare(instance: &Instance, program: &str) -> Result<Command, Error> {
+async fn prepare(instance: &Instance, program: &str, console: &Console) -> Result<Command, Error> {
     let settings = instance.existing_settings()?;
     if instance.process("supervisor")?.is_none() {
         return Err(Error::unexpected(
@@ -41,7 +41,7 @@ async fn prepare(instance: &Instance, program: &str) -> Result<Command, Error> {
         ));
     }
     let seed = SeedCluster::of_instance(instance)?;
-    contexts::refresh(&seed, ContextSelection::Keep, None).await?;
+    contexts::refresh(&seed, ContextSelection::Keep, console, false).await?;
     let mut command = instance.user_command(&settings, program);
     command.env("PATH", search_path(instance));
     if let Some(certificate) = seed.ingress_ca().await? {

@@ -20,7 +20,7 @@ pub(super) async fn status(target: &Target, console: &Console) -> Result<ExitCod
         return Ok(ExitCode::FAILURE);
     }
     let seed = SeedCluster::select(target).await?;
-    contexts::refresh(&seed, ContextSelection::Keep, None).await?;
+    contexts::refresh(&seed, ContextSelection::Keep, console, false).await?;
     let tables = [
         table::<DevCluster>(&seed).await?,
         table::<NodePool>(&seed).await?,

@@ -1,5 +1,6 @@
 //! The command `trust`: lets the browsers of this machine open the sites of clusters.
 
+use seedbed_pki::CertificateAuthority;
 use seedbed_seed::{Instance, Outcome};
 
 use crate::{args::TrustArgs, console::Console, error::Error, seed_cluster::SeedCluster};
@@ -19,9 +20,15 @@ pub(super) async fn trust(instance: &Instance, args: &TrustArgs, console: &Conso
             "one: add `- name: traefik` to spec.addons of a DevCluster",
         )
     })?;
+    let limit = if CertificateAuthority::excludes_addresses(&certificate).unwrap_or(false) {
+        "only names that end with .seedbed.test."
+    } else {
+        "names that end with .seedbed.test, and any IP address, because an earlier release has created it.\n\
+         For one that cannot, run `kubectl --context seed --namespace seedbed-system delete secret seedbed-ingress-ca`, and this command again after a quarter of an hour."
+    };
     console.print(&format!(
         "This adds the certificate authority of the instance {instance} to those that this machine and its browsers trust.\n\
-         The authority can sign only names that end with .seedbed.test. `kubectl seedbed trust --undo` and `down` remove it."
+         The authority can sign {limit}\n`kubectl seedbed trust --undo` and `down` remove it."
     ));
     let no_terminal = || {
         Error::unexpected(

@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::ObjectRef;
-use kube::runtime::watcher::Event;
 use kube::{Resource, ResourceExt};
 
 /// Namespace and name of an object.
@@ -17,7 +16,7 @@ pub type NamespacedName = (String, String);
 /// Objects of one kind by the keys of what they reference. Clones share the same index.
 ///
 /// References are immutable, but after a new list an object may have been replaced by another one with the
-/// same name. An entry may outlive its object: callers look up the object in the cache next.
+/// same name.
 #[derive(Debug, Clone, Default)]
 pub struct Index(Arc<Mutex<Entries>>);
 
@@ -48,16 +47,11 @@ impl Entries {
 }
 
 impl Index {
-    /// Updates the index from a watch event. `index_keys` returns the keys of an object.
-    pub fn update<K>(&self, event: &Event<DeserializeGuard<K>>, index_keys: fn(&K) -> Vec<String>)
+    /// Adds, updates or removes an object. `index_keys` returns its keys.
+    pub fn update<K>(&self, object: &DeserializeGuard<K>, exists: bool, index_keys: fn(&K) -> Vec<String>)
     where
         K: Resource<DynamicType = ()>,
     {
-        let (object, exists) = match event {
-            Event::Apply(object) | Event::InitApply(object) => (object, true),
-            Event::Delete(object) => (object, false),
-            Event::Init | Event::InitDone => return,
-        };
         let Ok(object) = &object.0 else { return };
         let name = (object.namespace().unwrap_or_default(), object.name_any());
         let keys = if exists { index_keys(object) } else { Vec::new() };
@@ -129,12 +123,12 @@ mod tests {
     #[test]
     fn replaced_object_is_indexed_by_its_new_keys_only() {
         let index = Index::default();
-        index.update(&Event::Apply(pool("a")), keys);
+        index.update(&pool("a"), true, keys);
         // The watch missed the deletion.
-        index.update(&Event::InitApply(pool_of("second", "a")), keys);
+        index.update(&pool_of("second", "a"), true, keys);
         assert_eq!(names(&index, "second"), ["a"]);
         assert!(names(&index, "demo").is_empty());
-        index.update(&Event::Delete(pool_of("second", "a")), keys);
+        index.update(&pool_of("second", "a"), false, keys);
         assert!(names(&index, "second").is_empty());
     }
 
@@ -142,12 +136,12 @@ mod tests {
     fn deleted_object_leaves_the_index() {
         let index = Index::default();
         let names = || names(&index, "demo");
-        index.update(&Event::InitApply(pool("b")), keys);
-        index.update(&Event::Apply(pool("a")), keys);
-        index.update(&Event::Apply(pool("a")), keys);
+        index.update(&pool("b"), true, keys);
+        index.update(&pool("a"), true, keys);
+        index.update(&pool("a"), true, keys);
         assert_eq!(names(), ["a", "b"]);
         assert!(index.get(&cluster_key("other", "demo")).is_empty());
-        index.update(&Event::Delete(pool("a")), keys);
+        index.update(&pool("a"), false, keys);
         assert_eq!(names(), ["b"]);
     }
 }

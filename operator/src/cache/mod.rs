@@ -2,6 +2,7 @@
 
 pub mod index;
 pub mod live;
+mod relist;
 pub mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};

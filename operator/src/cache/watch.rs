@@ -18,6 +18,7 @@ use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 
 use crate::cache::index::Index;
+use crate::cache::relist::Relist;
 use crate::kube_ext::response::api_message;
 use crate::runtime::broadcaster::Broadcaster;
 
@@ -44,16 +45,19 @@ where
         let publisher: Broadcaster<Arc<DeserializeGuard<K>>> = changes.clone();
         let index = Index::default();
         let updated = index.clone();
-        let run = reflector(writer, watch.default_backoff().modify(strip_managed_fields))
-            .inspect(move |event| {
-                if let Ok(event) = event {
-                    updated.update(event, index_keys);
-                }
-            })
-            .touched_objects()
-            .for_each(move |change| {
-                match change {
-                    Ok(object) => publisher.send(Arc::new(object)),
+        let mut relist = Relist::new(store.clone());
+        let run =
+            reflector(writer, watch.default_backoff().modify(strip_managed_fields)).for_each(move |event| {
+                match event {
+                    Ok(event) => {
+                        let changes = relist.changes(event);
+                        for (object, exists) in &changes {
+                            updated.update(object, *exists, index_keys);
+                        }
+                        for (object, _) in changes {
+                            publisher.send(object);
+                        }
+                    }
                     Err(error) => {
                         let kind = K::kind(&());
                         tracing::warn!(%kind, error = watch_message(&error), "watch failed, restarting");

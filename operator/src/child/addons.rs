@@ -22,6 +22,7 @@ use serde_json::{Value, json};
 use crate::child::jobs::{self, JobRef, JobRequest, PodProblems};
 use crate::child::nodes::CONTROL_PLANE_LABEL;
 use crate::child::{ChildClusterError, ClusterKey};
+use crate::kube_ext::list::for_each;
 
 /// The namespace of the Jobs.
 const NAMESPACE: &str = "kube-system";
@@ -30,6 +31,9 @@ const NAMESPACE: &str = "kube-system";
 ///
 /// It runs as the cluster's administrator, so only the nodes' mirrors may serve it. No name below `invalid` resolves (RFC 6761).
 const IMAGE: &str = "registry.seedbed.invalid/seedbed/addons:v1";
+
+/// How long a Job may take. Each of its five attempts waits ten minutes for pods, but nothing else ends a Job whose pod never starts.
+const DEADLINE_SECONDS: u32 = 3600;
 
 /// The add-ons whose images `images/addon-images` provides.
 const WITH_IMAGES: [&str; 6] =
@@ -91,7 +95,7 @@ fn job(
         "apiVersion": "batch/v1",
         "kind": "Job",
         "metadata": {"name": name, "namespace": NAMESPACE, "labels": labels},
-        "spec": {"backoffLimit": 4, "template": {
+        "spec": {"backoffLimit": 4, "activeDeadlineSeconds": DEADLINE_SECONDS, "template": {
             "metadata": {"labels": labels},
             "spec": {
                 // The pods of failed attempts stay, with the reason.
@@ -147,16 +151,13 @@ pub(super) async fn list(
     cluster: &ClusterKey,
 ) -> Result<Vec<ExistingAddonJob>, ChildClusterError> {
     let api = Api::<Job>::namespaced(client.clone(), NAMESPACE);
-    let found = api.list(&ListParams::default().labels(ADDON_LABEL)).await;
-    let found = found.map_err(|error| ChildClusterError::new(cluster, "list the Jobs of add-ons", &error))?;
-    let mut all = Vec::with_capacity(found.items.len());
-    for job in &found.items {
-        let Some(mut existing) = existing(job) else { continue };
-        if existing.job.state != ChildJobState::Complete {
-            existing.problems = jobs::pod_problems(client, cluster, &existing.reference).await?;
-            existing.missing_image = missing_image(client, cluster, &existing).await?;
-        }
-        all.push(existing);
+    let mut all = Vec::new();
+    for_each(&api, ListParams::default().labels(ADDON_LABEL), |job| all.extend(existing(&job)))
+        .await
+        .map_err(|error| ChildClusterError::new(cluster, "list the Jobs of add-ons", &error))?;
+    for existing in all.iter_mut().filter(|existing| existing.job.state != ChildJobState::Complete) {
+        existing.problems = jobs::pod_problems(client, cluster, &existing.reference).await?;
+        existing.missing_image = missing_image(client, cluster, existing).await?;
     }
     Ok(all)
 }
@@ -173,11 +174,13 @@ async fn missing_image(
     if !WITH_IMAGES.contains(&addon.as_str()) {
         return Ok(None);
     }
-    let pods = Api::<Pod>::namespaced(client.clone(), namespace).list(&ListParams::default()).await;
-    let pods = pods.map_err(|error| {
-        ChildClusterError::new(cluster, format!("list the pods of add-on {addon}"), &error)
-    })?;
-    Ok(unpulled_image(addon, &pods.items))
+    let (pods, mut found) = (Api::<Pod>::namespaced(client.clone(), namespace), None);
+    for_each(&pods, ListParams::default(), |pod| {
+        found = found.take().or_else(|| unpulled_image(addon, &[pod]));
+    })
+    .await
+    .map_err(|error| ChildClusterError::new(cluster, format!("list the pods of add-on {addon}"), &error))?;
+    Ok(found)
 }
 
 /// Names an image of the add-on that a kubelet has failed to pull, and the command that provides it.
@@ -221,7 +224,11 @@ mod tests {
 
     #[test]
     fn pod_network_is_installed_on_a_node_that_is_not_ready() {
-        let cluster = ClusterAddresses { pod_cidr: "10.100.0.0/16", api_server: ("10.64.3.11", 6443) };
+        let cluster = ClusterAddresses {
+            pod_cidr: "10.100.0.0/16",
+            api_server: ("10.64.3.11", 6443),
+            gateway: [10, 64, 3, 1].into(),
+        };
         let cni = Cni { type_: CniType::Cilium, ..Cni::default() };
         let addon = pod_network::addon(&cni, cluster).unwrap();
         let job = install_addon(&addon, "1-35", 1, &"10.64.3.0/24".parse().unwrap(), None).object;

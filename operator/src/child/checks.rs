@@ -15,6 +15,7 @@ use serde_json::{Map, Value, json};
 use crate::child::jobs::{self, JobRef, JobRequest};
 use crate::child::{ChildClusterError, ClusterKey};
 use crate::kube_ext::client::RequestTimeout;
+use crate::kube_ext::list::for_each;
 
 /// Timeout of an HTTP check.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -113,17 +114,18 @@ pub(super) async fn list(
     upgrade: &str,
 ) -> Result<Vec<CheckJobStatus>, ChildClusterError> {
     let params = ListParams::default().labels(&format!("{UPGRADE_LABEL}={upgrade}"));
-    let jobs = Api::<Job>::all(client.clone()).list(&params).await;
-    let jobs = jobs.map_err(|error| ChildClusterError::new(cluster, "list the Jobs of checks", &error))?;
-    let found = jobs.items.iter().filter_map(|job| {
-        let check = job.labels().get(CHECK_LABEL)?;
-        (job.name_any() == check_job(upgrade, check)).then(|| CheckJobStatus {
+    let mut found = Vec::new();
+    for_each(&Api::<Job>::all(client.clone()), params, |job| {
+        let check = job.labels().get(CHECK_LABEL).filter(|check| job.name_any() == check_job(upgrade, check));
+        found.extend(check.map(|check| CheckJobStatus {
             check: check.clone(),
-            state: jobs::state(job),
-            job: JobRef::of(job),
-        })
-    });
-    Ok(found.collect())
+            state: jobs::state(&job),
+            job: JobRef::of(&job),
+        }));
+    })
+    .await
+    .map_err(|error| ChildClusterError::new(cluster, "list the Jobs of checks", &error))?;
+    Ok(found)
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use seedbed_planner::upgrade::execution::ChildJobState;
 use serde_json::Value;
 
 use crate::child::{ChildClusterError, ClusterKey};
+use crate::kube_ext::list::PAGE_SIZE;
 use crate::kube_ext::response::status_code;
 
 /// A Job to create.
@@ -29,7 +30,8 @@ pub struct JobRequest {
 /// An existing Job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobRef {
-    namespace: String,
+    /// The namespace of the Job and its pods.
+    pub namespace: String,
     name: String,
     uid: Option<String>,
 }
@@ -38,6 +40,11 @@ impl JobRef {
     /// Returns the reference to this Job.
     pub(super) fn of(job: &Job) -> Self {
         Self { namespace: job.namespace().unwrap_or_default(), name: job.name_any(), uid: job.uid() }
+    }
+
+    /// Returns the label selector of its pods.
+    pub fn pod_selector(&self) -> String {
+        format!("batch.kubernetes.io/job-name={}", self.name)
     }
 }
 
@@ -141,9 +148,9 @@ pub(super) async fn pod_problems(
     cluster: &ClusterKey,
     job: &JobRef,
 ) -> Result<PodProblems, ChildClusterError> {
-    let selector = format!("batch.kubernetes.io/job-name={}", job.name);
     let pods = Api::<Pod>::namespaced(client.clone(), &job.namespace)
-        .list(&ListParams::default().labels(&selector))
+        // A Job of the operator has a few pods at most.
+        .list(&ListParams::default().labels(&job.pod_selector()).limit(PAGE_SIZE))
         .await
         .map_err(|error| {
             ChildClusterError::new(

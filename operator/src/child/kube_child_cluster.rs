@@ -1,5 +1,6 @@
 //! A child cluster behind a real API server.
 
+use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -24,8 +25,8 @@ use crate::child::watch::WatchState;
 use crate::child::{
     ApiServerVersion, CachedState, CheckJobStatus, ChildCluster, ChildClusterError, ClusterCredentials,
     ClusterKey, EvictionResult, ExistingAddonJob, IngressCertificate, JobRef, JobRequest, NodeSettings,
-    PodRef, addons, api_server_version, checks, ingress_certificate, inspection, jobs, node_requests, pods,
-    token, workloads,
+    PodRef, ServingRequest, addons, api_server_version, checks, ingress_certificate, inspection, jobs,
+    node_requests, pod_problems, pods, serving_certificates, token, workloads,
 };
 use crate::kube_ext::client;
 
@@ -121,6 +122,30 @@ impl ChildCluster for KubeChildCluster {
         settings: &NodeSettings,
     ) -> Result<bool, ChildClusterError> {
         node_requests::apply_settings(&self.client, &self.key, name, settings).await
+    }
+
+    async fn serving_request(
+        &self,
+        node: &str,
+        address: Ipv4Addr,
+    ) -> Result<Option<ServingRequest>, ChildClusterError> {
+        serving_certificates::find(&self.client, node, address)
+            .await
+            .map_err(self.error("list the CertificateSigningRequests"))
+    }
+
+    async fn approve(&self, request: &ServingRequest) -> Result<(), ChildClusterError> {
+        serving_certificates::approve(&self.client, request)
+            .await
+            .map_err(self.error("approve a CertificateSigningRequest"))
+    }
+
+    async fn pod_problem(
+        &self,
+        namespace: &str,
+        selector: &str,
+    ) -> Result<Option<String>, ChildClusterError> {
+        pod_problems::find(&self.client, namespace, selector).await.map_err(self.error("list pods"))
     }
 
     async fn cordon(&self, name: &str) -> Result<bool, ChildClusterError> {

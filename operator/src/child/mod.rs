@@ -18,11 +18,14 @@ mod jobs;
 mod kube_child_cluster;
 mod node_requests;
 pub mod nodes;
+mod pod_problems;
 mod pods;
+mod serving_certificates;
 mod token;
 mod watch;
 mod workloads;
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -49,6 +52,7 @@ pub use crate::child::jobs::{JobRef, JobRequest};
 pub use crate::child::kube_child_cluster::connect;
 pub use crate::child::node_requests::{CORDONED_BY_ANNOTATION, NODE_LABELS_ANNOTATION, NodeSettings};
 pub use crate::child::pods::{EvictionResult, PodRef};
+pub use crate::child::serving_certificates::ServingRequest;
 
 /// Access to all child clusters.
 pub trait ChildClusters: Send + Sync + 'static {
@@ -123,6 +127,20 @@ pub trait ChildCluster: Send + Sync + 'static {
         name: &str,
         settings: &NodeSettings,
     ) -> Result<bool, ChildClusterError>;
+
+    /// Returns the request of a node for a serving certificate, if it waits for approval and has only the node's name and address.
+    async fn serving_request(
+        &self,
+        node: &str,
+        address: Ipv4Addr,
+    ) -> Result<Option<ServingRequest>, ChildClusterError>;
+
+    /// Approves the request.
+    async fn approve(&self, request: &ServingRequest) -> Result<(), ChildClusterError>;
+
+    /// Describes one of the pods with these labels that is not Ready, if Kubernetes says why.
+    async fn pod_problem(&self, namespace: &str, selector: &str)
+    -> Result<Option<String>, ChildClusterError>;
 
     /// Cordons the node. Returns true if the node was changed.
     async fn cordon(&self, name: &str) -> Result<bool, ChildClusterError>;

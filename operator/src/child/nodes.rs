@@ -40,6 +40,16 @@ pub fn not_ready_message(node: &Node) -> String {
     }
 }
 
+/// Returns the conditions for which Kubernetes keeps new pods from a node that is Ready, in the kubelet's words.
+pub fn pressure(node: &Node) -> Option<String> {
+    let types = ["DiskPressure", "MemoryPressure", "NetworkUnavailable", "PIDPressure"];
+    let conditions = node.status.as_ref()?.conditions.iter().flatten();
+    let found = conditions.filter(|c| types.contains(&c.type_.as_str()) && c.status == "True");
+    let described =
+        found.map(|c| format!("the node has {}: {}", c.type_, c.message.as_deref().unwrap_or_default()));
+    described.reduce(|all, one| format!("{all}; {one}"))
+}
+
 /// Returns true if the node is cordoned.
 pub fn is_cordoned(node: &Node) -> bool {
     node.spec.as_ref().and_then(|s| s.unschedulable).unwrap_or(false)

@@ -10,6 +10,7 @@ use kube::{Api, Client};
 use serde_json::Value;
 
 use crate::child::{ChildClusterError, ClusterKey};
+use crate::kube_ext::list::for_each;
 use crate::kube_ext::response::{api_message, status_code};
 
 /// Annotation of mirror pods, which a kubelet creates for its static pods. They cannot be evicted through the
@@ -51,11 +52,13 @@ pub(super) async fn evictable(
     node: &str,
 ) -> Result<Vec<PodRef>, ChildClusterError> {
     let params = ListParams::default().fields(&format!("spec.nodeName={node}"));
-    let pods = Api::<Pod>::all(client.clone())
-        .list(&params)
-        .await
-        .map_err(|error| ChildClusterError::new(cluster, format!("list the pods of node {node}"), &error))?;
-    Ok(pods.iter().filter(|pod| needs_eviction(pod)).map(reference).collect())
+    let mut found = Vec::new();
+    for_each(&Api::<Pod>::all(client.clone()), params, |pod| {
+        found.extend(needs_eviction(&pod).then(|| reference(&pod)));
+    })
+    .await
+    .map_err(|error| ChildClusterError::new(cluster, format!("list the pods of node {node}"), &error))?;
+    Ok(found)
 }
 
 pub(super) async fn evict(

@@ -20,6 +20,7 @@ use seedbed_workloads::Finding;
 use tokio::sync::Notify;
 
 use crate::child::{CachedState, ClusterKey, ObjectName, nodes, workloads};
+use crate::kube_ext::list::PAGE_SIZE;
 use crate::kube_ext::response::api_message;
 use crate::runtime::Clock;
 use crate::runtime::broadcaster::Broadcaster;
@@ -265,7 +266,7 @@ impl ClusterWatcher {
         let api = Api::<Node>::all(self.client.clone());
         let mut listed = BTreeMap::new();
         self.watch(
-            || watcher::watcher(api.clone(), watcher::Config::default()),
+            || watcher::watcher(api.clone(), paged()),
             |state, event| match event {
                 Event::Init => {
                     listed.clear();
@@ -290,7 +291,7 @@ impl ClusterWatcher {
         let api = Api::<Deployment>::namespaced(self.client.clone(), "kube-system");
         let mut listed = None;
         self.watch(
-            || watcher::watcher(api.clone(), watcher::Config::default().fields("metadata.name=coredns")),
+            || watcher::watcher(api.clone(), paged().fields("metadata.name=coredns")),
             |state, event| match event {
                 Event::Init => {
                     listed = None;
@@ -313,7 +314,7 @@ impl ClusterWatcher {
         let api = Api::<PartialObjectMeta<NetworkPolicy>>::all(self.client.clone());
         let mut listed = BTreeSet::new();
         self.watch(
-            || watcher::watcher(api.clone(), watcher::Config::default()),
+            || watcher::watcher(api.clone(), paged()),
             |state, event| match event {
                 Event::Init => {
                     listed.clear();
@@ -402,6 +403,11 @@ impl ClusterWatcher {
             self.triggers.send(self.key.clone());
         }
     }
+}
+
+/// Returns the configuration of a watch that lists few objects at a time.
+fn paged() -> watcher::Config {
+    watcher::Config::default().page_size(PAGE_SIZE)
 }
 
 /// Edits a listed collection. Returns true if it changed. Ignores events that arrive before the list is
@@ -641,7 +647,7 @@ mod tests {
         tokio::time::sleep(Duration::from_millis(1)).await;
         assert!(fixture.state().has_synced());
         let workloads = fixture.cached().release_workloads.known().cloned().unwrap();
-        assert_eq!(unready(&workloads, "b", "a"), ["Deployment b/web has 0 of 1 replicas"]);
+        assert_eq!(unready(&workloads, "b", "a")[0].to_string(), "Deployment b/web has 0 of 1 replicas");
     }
 
     /// The watch of the nodes survives the outage, and would report nothing until a node changes.

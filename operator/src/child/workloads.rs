@@ -3,15 +3,19 @@
 use http::Request;
 use kube::Client;
 use seedbed_planner::local_volumes::LocalVolumes;
-use seedbed_workloads::{Finding, Inventory, LISTS, is_bound, needs_pods};
+use seedbed_workloads::{Finding, Inventory, LISTS, essentials, is_bound, needs_pods};
 use serde_json::Value;
 
-/// Lists the objects and applies the rules. `NetworkPolicy` objects have their own condition.
+use crate::kube_ext::list::for_each_at;
+
+/// Lists the objects and applies the rules.
 pub(super) async fn find_unsupported(client: &Client) -> Result<Vec<Finding>, kube::Error> {
-    let mut inventory = Inventory::new(&get(client, "/apis").await?);
-    for (kind, path) in LISTS {
+    let groups = Request::get("/apis").body(Vec::new()).map_err(kube::Error::HttpError)?;
+    let mut inventory = Inventory::new(&client.request(groups).await?);
+    // `NetworkPolicy` objects have their own watch and condition.
+    for (kind, path) in LISTS.into_iter().filter(|(kind, _)| *kind != "NetworkPolicy") {
         if inventory.serves(path) {
-            inventory.add(kind, &get(client, path).await?);
+            for_each_at(client, path, |object| inventory.add(kind, object)).await?;
         }
     }
     Ok(seedbed_workloads::check(&inventory))
@@ -19,10 +23,11 @@ pub(super) async fn find_unsupported(client: &Client) -> Result<Vec<Finding>, ku
 
 /// Lists the bound volumes that are on nodes. It reads nodes and pods only if a volume needs them.
 pub(super) async fn local_volumes(client: &Client) -> Result<LocalVolumes, kube::Error> {
-    let mut volumes = items(client, "/api/v1/persistentvolumes").await?;
+    let mut volumes = items(client, "PersistentVolume", "/api/v1/persistentvolumes").await?;
     volumes.retain(is_bound);
-    let nodes = if volumes.is_empty() { Vec::new() } else { items(client, "/api/v1/nodes").await? };
-    let pods = if volumes.iter().any(needs_pods) { items(client, "/api/v1/pods").await? } else { Vec::new() };
+    let nodes = if volumes.is_empty() { Vec::new() } else { items(client, "Node", "/api/v1/nodes").await? };
+    let pods =
+        if volumes.iter().any(needs_pods) { items(client, "Pod", "/api/v1/pods").await? } else { Vec::new() };
     let mut found = LocalVolumes::default();
     for volume in seedbed_workloads::local_volumes(&volumes, &nodes, &pods) {
         for node in &volume.nodes {
@@ -35,11 +40,8 @@ pub(super) async fn local_volumes(client: &Client) -> Result<LocalVolumes, kube:
     Ok(found)
 }
 
-async fn items(client: &Client, path: &str) -> Result<Vec<Value>, kube::Error> {
-    let list = get(client, path).await?;
-    serde::Deserialize::deserialize(&list["items"]).map_err(kube::Error::SerdeError)
-}
-
-async fn get(client: &Client, path: &str) -> Result<Value, kube::Error> {
-    client.request(Request::get(path).body(Vec::new()).map_err(kube::Error::HttpError)?).await
+async fn items(client: &Client, kind: &str, path: &str) -> Result<Vec<Value>, kube::Error> {
+    let mut found = Vec::new();
+    for_each_at(client, path, |object| found.extend(essentials(kind, object))).await?;
+    Ok(found)
 }

@@ -13,7 +13,7 @@ use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::response::status_code;
 
 /// The name of the Secret, in the operator's namespace.
-const SECRET: &str = "seedbed-ingress-ca";
+pub const SECRET: &str = "seedbed-ingress-ca";
 
 /// Reads the CA, or creates it if it does not exist. `now` is in seconds since 1970-01-01T00:00:00Z.
 pub(super) async fn load_or_create(

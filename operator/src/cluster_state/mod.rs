@@ -5,7 +5,7 @@
 
 pub mod access;
 pub mod allocations;
-mod ingress_ca;
+pub mod ingress_ca;
 pub mod kubeconfig;
 pub mod node_cidrs;
 pub mod pki;

@@ -17,8 +17,10 @@ use crate::kube_ext::metadata;
 
 /// Suffixes of the Secrets with a cluster's keys.
 const SUFFIXES: [&str; 4] = ["ca", "etcd", "proxy", "sa"];
+/// The type of the Secrets.
+pub const SECRET_TYPE: &str = "cluster.x-k8s.io/secret";
 /// Key of a certificate (or public key) in its Secret.
-const CERTIFICATE: &str = "tls.crt";
+pub const CERTIFICATE: &str = "tls.crt";
 /// Key of a private key in its Secret.
 const KEY: &str = "tls.key";
 
@@ -102,7 +104,7 @@ pub fn secret(cluster: &DevCluster, name: String, data: BTreeMap<String, ByteStr
             owner_references: secrets::owner_references(cluster),
             ..ObjectMeta::default()
         },
-        type_: Some("cluster.x-k8s.io/secret".to_owned()),
+        type_: Some(SECRET_TYPE.to_owned()),
         data: Some(data),
         ..Secret::default()
     }

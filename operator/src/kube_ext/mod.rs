@@ -3,6 +3,7 @@
 pub mod client;
 pub mod delete;
 pub mod events;
+pub mod list;
 pub mod metadata;
 pub mod response;
 

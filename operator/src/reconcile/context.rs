@@ -4,6 +4,7 @@
 //! that the simulation can replace all of that.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use seedbed_hypervisor::Owner;
 
@@ -20,6 +21,7 @@ use crate::reconcile::backoff::Backoff;
 use crate::reconcile::status_writer::StatusWriter;
 use crate::reconcile::write_tracker::WriteTracker;
 use crate::runtime::broadcaster::Broadcaster;
+use crate::runtime::ttl_cache::TtlCache;
 use crate::runtime::{Clock, Randomness, Settings, Tasks};
 
 /// The services that start-up, or the simulation, creates for the controllers.
@@ -92,6 +94,8 @@ pub struct ControllerContext {
     /// Owners of domains and networks that changed on a host without an event. The host controller sends,
     /// others subscribe.
     pub host_changes: Broadcaster<Owner>,
+    /// When each machine's guest was last asked for errors of its components, and its answer.
+    pub component_errors: TtlCache<(Duration, Option<String>)>,
 }
 
 impl ControllerContext {
@@ -118,6 +122,7 @@ impl ControllerContext {
             child_clients: ChildClients::new(cluster_state.clone(), child_clusters.clone(), clock.clone()),
             statuses: StatusWriter::new(clock.clone(), events.clone(), writes.clone()),
             host_changes: Broadcaster::default(),
+            component_errors: TtlCache::default(),
             cluster_state,
             writes,
             caches,

@@ -1,21 +1,39 @@
 //! Reads the contents of files that a spec takes from Secrets.
+//!
+//! Whoever can create a cluster is root in its machines. So no file gets the keys or the kubeconfig of a cluster, which the operator can
+//! read and that user may not.
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::{Api, Client};
-use seedbed_crds::NodeFile;
-use seedbed_planner::machine_template::FileContents;
+use kube::{Api, ResourceExt};
+use seedbed_crds::{DevCluster, DevMachine, NodePool};
+use seedbed_planner::machine_template::{FileContents, Template};
 
+use crate::cluster_state::{ingress_ca, pki};
 use crate::error::ReconcileError;
+use crate::kube_ext::metadata;
+use crate::reconcile::ControllerContext;
+use crate::resources::machine;
 
-/// Reads the contents of these files. Returns a message if a Secret or a key does not exist.
+/// The files of a control plane or a pool.
+pub struct Files {
+    /// Their contents, or a message about a Secret that is missing or withheld.
+    pub contents: Result<FileContents, String>,
+    /// A message about a key that would be withheld, if the machines did not have it already.
+    pub warning: Option<String>,
+}
+
+/// Reads the contents of the files of the cluster, and of the pool if there is one.
 pub async fn read(
-    client: &Client,
-    namespace: &str,
-    files: &[&NodeFile],
-) -> Result<Result<FileContents, String>, ReconcileError> {
-    let api = Api::<Secret>::namespaced(client.clone(), namespace);
-    let mut contents = FileContents::new();
-    for file in files {
+    cluster: &DevCluster,
+    pool: Option<&NodePool>,
+    ctx: &ControllerContext,
+) -> Result<Files, ReconcileError> {
+    let namespace = metadata::namespace(cluster);
+    let api = Api::<Secret>::namespaced(ctx.client.clone(), &namespace);
+    let refused = |message| Ok(Files { contents: Err(message), warning: None });
+    let of_pool = pool.iter().flat_map(|pool| &pool.spec.files).map(|file| (file, true));
+    let (mut contents, mut withheld) = (FileContents::new(), None);
+    for (file, is_of_pool) in cluster.spec.files.iter().map(|file| (file, false)).chain(of_pool) {
         let Some(from) = &file.content_from else { continue };
         let (name, key, path) = (&from.name, &from.key, &file.path);
         let found = api
@@ -23,16 +41,50 @@ pub async fn read(
             .await
             .map_err(|e| ReconcileError::api(format!("Secret {namespace}/{name}: get"), e))?;
         let Some(secret) = found else {
-            return Ok(Err(format!(
+            return refused(format!(
                 "spec.files: {path} takes its content from Secret {name}, which does not exist in this namespace"
-            )));
+            ));
         };
+        if key != pki::CERTIFICATE && has_keys_of_cluster(&secret, ctx) {
+            let message = format!(
+                "spec.files: {path} takes its content from key {key} of Secret {name}, but the keys of clusters are not given out: use tls.crt, or a Secret of your own"
+            );
+            withheld = Some((message, is_of_pool));
+        }
         let Some(content) = secret.data.and_then(|mut data| data.remove(key)) else {
-            return Ok(Err(format!(
+            return refused(format!(
                 "spec.files: {path} takes its content from key {key} of Secret {name}, which has no such key"
-            )));
+            ));
         };
         contents.insert((name.clone(), key.clone()), content.0);
     }
-    Ok(Ok(contents))
+    let Some((message, is_of_pool)) = withheld else {
+        return Ok(Files { contents: Ok(contents), warning: None });
+    };
+    // The first release gave these keys out, and its clusters keep working.
+    let has_files = |machine: &DevMachine| {
+        let template = |pool| Template { cluster: &cluster.spec, pool, contents: &contents };
+        match (&machine.spec.pool_ref, pool) {
+            (None, _) => !is_of_pool && template(None).matches(machine),
+            (Some(own), Some(pool)) => {
+                own.name == pool.name_any() && template(Some(&pool.spec)).matches(machine)
+            }
+            (Some(_), None) => false,
+        }
+    };
+    if ctx.caches.machines_of_cluster(cluster).iter().filter(|m| machine::is_bootstrapped(m)).any(has_files) {
+        return Ok(Files { contents: Ok(contents), warning: Some(message) });
+    }
+    refused(message)
+}
+
+fn has_keys_of_cluster(secret: &Secret, ctx: &ControllerContext) -> bool {
+    let (namespace, name) = (metadata::namespace(secret), secret.name_any());
+    // A user may have restored a lost Secret without its type.
+    let has_name_of_keys = name.rsplit_once('-').is_some_and(|(cluster, _)| {
+        pki::secret_names(cluster).contains(&name) && ctx.caches.cluster_uid(&namespace, cluster).is_some()
+    });
+    has_name_of_keys
+        || secret.type_.as_deref() == Some(pki::SECRET_TYPE)
+        || namespace == ctx.settings.namespace && name == ingress_ca::SECRET
 }

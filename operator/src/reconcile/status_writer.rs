@@ -60,6 +60,7 @@ impl ThrottledStatus for DevMachine {
             || old.mac_address != new.mac_address
             || old.size.is_some() && old.size != new.size
             || old.settings != new.settings
+            || old.images != new.images
             || old.restarted_at != new.restarted_at
             || old.shutdown_started_at != new.shutdown_started_at
             || old.drain_started_at != new.drain_started_at
@@ -226,6 +227,7 @@ fn event_type(condition: &Condition) -> EventType {
         Reason::NameConflict,
         Reason::NetworkPoliciesNotEnforced,
         Reason::NodeNotReady,
+        Reason::NodeUnderPressure,
         Reason::NotRunning,
         Reason::OperatorOutdated,
         Reason::PreflightFailed,
@@ -235,7 +237,8 @@ fn event_type(condition: &Condition) -> EventType {
         Reason::StoragePoolUnusable,
         Reason::WorkloadsNotSupported,
     ];
-    if condition.status != "True" && alarming.iter().any(|r| r.as_str() == condition.reason) {
+    let is_tolerated = condition.reason == Reason::UnsupportedSetting.as_str();
+    if is_tolerated || condition.status != "True" && alarming.iter().any(|r| r.as_str() == condition.reason) {
         EventType::Warning
     } else {
         EventType::Normal

@@ -8,7 +8,7 @@ use seedbed_crds::{
     CniType, Containerd, DevCluster, HypervisorHostSpec, KubeadmPatch, NodePool, TimingProfile, UnknownValue,
 };
 use seedbed_kubeadm::cni::{BridgeNetwork, CniError};
-use seedbed_kubeadm::config::{self, ClusterInput, ConfigError, Endpoint};
+use seedbed_kubeadm::config::{self, ClusterInput, ConfigError, Conflict, Endpoint};
 use seedbed_planner::{ipam, names};
 use serde_json::{Value, json};
 
@@ -107,8 +107,8 @@ impl ClusterPlan {
     }
 
     /// Applies the cluster's patches to documents with placeholder addresses, so that an invalid patch is
-    /// reported before a machine is created.
-    pub fn check(&self) -> Result<(), PlanError> {
+    /// reported before a machine is created. Returns the conflicts of valid patches.
+    pub fn check(&self) -> Result<Vec<Conflict>, PlanError> {
         Ok(config::check_patches(&self.input(Ipv4Addr::UNSPECIFIED), self.timing, &self.patches)?)
     }
 

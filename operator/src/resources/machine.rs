@@ -77,6 +77,21 @@ pub fn is_ready(machine: &DevMachine) -> bool {
     machine.condition(condition::READY).is_some_and(|ready| ready.status == "True")
 }
 
+/// Returns true if the machine's node reports that it is Ready, even if it takes no new pods.
+pub fn is_working(machine: &DevMachine) -> bool {
+    is_ready(machine) || is_under_pressure(machine)
+}
+
+/// Returns true if the machine's node is Ready, but takes no new pods.
+pub fn is_under_pressure(machine: &DevMachine) -> bool {
+    machine.condition(condition::READY).is_some_and(|c| c.reason == Reason::NodeUnderPressure.as_str())
+}
+
+/// Returns the last error of the machine's kubelet or static pod, if one keeps ending.
+pub fn component_error(machine: &DevMachine) -> Option<&str> {
+    machine.status.as_ref()?.component_error.as_deref()
+}
+
 /// Returns true if the machine was a node, and its host no longer has its disk.
 pub fn is_lost(machine: &DevMachine) -> bool {
     machine

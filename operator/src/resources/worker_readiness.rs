@@ -90,10 +90,14 @@ impl WorkerReadiness {
     }
 }
 
-/// Returns what keeps the worker from being created or deleted, if waiting may not resolve it.
+/// Returns what keeps the worker from being created, Ready or deleted, if waiting may not resolve it.
 fn blocked(worker: &DevMachine) -> Option<String> {
     let is_stalled = worker.condition(condition::STALLED).is_some_and(|stalled| stalled.status == "True");
-    let ready = worker.condition(condition::READY).filter(|_| is_stalled || machine::lacks_capacity(worker));
+    let needs_user = is_stalled
+        || machine::lacks_capacity(worker)
+        || machine::is_under_pressure(worker)
+        || machine::component_error(worker).is_some();
+    let ready = worker.condition(condition::READY).filter(|_| needs_user);
     blocked_machine(worker)
         .or_else(|| Some(format!("DevMachine {}: {}", metadata::name(worker), ready?.message)))
 }

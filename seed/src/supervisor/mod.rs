@@ -27,6 +27,7 @@ use crate::{
     error::{Error, Result},
     inbound,
     instance::{Instance, LibvirtMode, Settings},
+    isolation,
     log::log_line,
     namespace::Namespaces,
     port_forward,
@@ -61,11 +62,13 @@ fn connect_machine(instance: &Instance, settings: &Settings) -> Result<()> {
         );
         return Ok(());
     }
+    isolation::separate(instance, settings)?;
     if settings.mode == LibvirtMode::Namespace {
         inbound::connect(instance, settings)?;
         port_forward::serve_libvirt(instance)?;
+        port_forward::serve(instance, settings)?;
     }
-    port_forward::serve(instance, settings)
+    Ok(())
 }
 
 /// Locks the instance against a second supervisor, which would start everything twice.

@@ -71,6 +71,8 @@ impl Kinds {
         );
         let (extensions, definition, definitions) =
             ("apiextensions.k8s.io", "CustomResourceDefinition", "customresourcedefinitions");
+        let (certificates, request, requests) =
+            ("certificates.k8s.io", "CertificateSigningRequest", "certificatesigningrequests");
         for known in [
             kind("", "v1", "ConfigMap", "configmaps", true, false, false),
             kind("", "v1", "Event", "events", true, false, false),
@@ -88,6 +90,7 @@ impl Kinds {
             kind("apps", "v1", "Deployment", "deployments", true, true, true),
             kind("apps", "v1", "StatefulSet", "statefulsets", true, true, true),
             kind("batch", "v1", "Job", "jobs", true, true, true),
+            kind(certificates, "v1", request, requests, false, true, false),
             kind("coordination.k8s.io", "v1", "Lease", "leases", true, false, false),
             kind("discovery.k8s.io", "v1", "EndpointSlice", "endpointslices", true, false, true),
             kind("events.k8s.io", "v1", "Event", "events", true, false, false),

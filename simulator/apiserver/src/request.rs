@@ -98,6 +98,7 @@ pub(crate) fn parse(parts: &Parts<'_>, kinds: &Kinds) -> Result<ApiRequest, ApiE
         None => true,
         Some("status") => kind.has_status,
         Some("eviction") => kind.plural == "pods",
+        Some("approval") => kind.plural == "certificatesigningrequests",
         Some(_) => false,
     };
     if !has_subresource {
@@ -141,6 +142,9 @@ fn verb(
         },
         (&Method::PUT, Some(name), None | Some("status")) => {
             Ok(Verb::Replace(name.to_owned(), body(parts)?, part))
+        }
+        (&Method::PUT, Some(name), Some("approval")) => {
+            Ok(Verb::Replace(name.to_owned(), body(parts)?, Subresource::Status))
         }
         (&Method::PATCH, Some(name), None | Some("status")) => {
             let kind = match parts.content_type {

@@ -94,6 +94,8 @@ fn parse_field(kind: &Kind, part: &str) -> Result<Requirement, ApiError> {
         "pods" => &["spec.nodeName", "status.phase"],
         "nodes" => &["spec.unschedulable"],
         "secrets" => &["type"],
+        "events" => &["involvedObject.uid", "type"],
+        "certificatesigningrequests" => &["spec.signerName"],
         _ => &[],
     };
     if !["metadata.name", "metadata.namespace"].contains(&key.as_str()) && !additional.contains(&key.as_str())

@@ -8,7 +8,7 @@ use std::time::Duration;
 use seedbed_guest_agent::simulated::{Identity, SimulatedGuest, StartedJob};
 use seedbed_hypervisor::DomainSpec;
 use seedbed_hypervisor::in_memory::{GuestRuntime, InMemoryHypervisor};
-use seedbed_kubeadm::{etcd_recovery, node_settings};
+use seedbed_kubeadm::{etcd_recovery, node_images, node_settings};
 
 use crate::cluster;
 use crate::control_plane::{ApiServerListener, Cluster};
@@ -301,7 +301,10 @@ impl SimulatedMachines {
             None if job.script.starts_with(etcd_recovery::FIRST_LINE) => {
                 self.rebuild_etcd(boot, token, fails);
             }
-            None if job.script.starts_with(node_settings::FIRST_LINE) => {
+            None if [node_settings::FIRST_LINE, node_images::FIRST_LINE]
+                .iter()
+                .any(|line| job.script.starts_with(line)) =>
+            {
                 self.after(self.timing().snapshot, move |machines| {
                     machines.with_disk(&boot, |disk| disk.os.finish_job(&token, i32::from(fails)));
                 });

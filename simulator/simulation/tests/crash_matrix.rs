@@ -121,6 +121,7 @@ matrix! {
     replace_unhealthy_machine: UNHEALTHY_MACHINE;
     stop_disconnect_and_restart_machine: OUTAGES;
     update_machines_in_place: IN_PLACE;
+    approve_serving_certificate: SERVING_CERTIFICATE;
     upgrade_cluster: UPGRADE;
     revert_version_change: REVERTED_VERSION;
     revert_to_disk_snapshot: DAMAGED_SNAPSHOT;

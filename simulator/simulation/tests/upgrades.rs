@@ -97,8 +97,7 @@ async fn dry_run_writes_only_the_status() {
         [
             "Preflight",
             "Snapshot/DevMachine/demo-cp-0",
-            "Preload/DevMachine/demo-cp-0",
-            "Preload/NodePool/demo-workers",
+            "Preload",
             "ControlPlane/DevMachine/demo-cp-0",
             "Soak",
             "Commit",

@@ -11,6 +11,7 @@ pub fn cases() -> Vec<Case> {
         Case::new("add-ons: removal keeps what existed before", removal_keeps_what_existed),
         Case::new("add-ons: namespaces and definitions outlive their add-on", data_outlives_its_addon),
         Case::new("add-ons: a release of an older script is removed safely", older_release_is_removed_safely),
+        Case::new("add-ons: an update takes back a field that somebody changed", update_overrides_others),
     ];
     cases.into_iter().map(|case| case.only_if(addons().is_some())).collect()
 }
@@ -112,4 +113,15 @@ async fn older_release_is_removed_safely(ctx: TestContext) {
     run(&ctx, "addon remove older store", &[]);
     let all = [("Namespace", "store"), ("ConfigMap", "stock"), ("ConfigMap", "own")];
     assert_eq!(alive(&store, &all).await, ["store", "stock"]);
+}
+
+async fn update_overrides_others(ctx: TestContext) {
+    let home = ctx.create_namespace("edited").await;
+    let mut settings = object("ConfigMap", "settings");
+    settings["data"] = json!({"color": "red"});
+    run(&ctx, "addon install edited edited", &[settings.clone()]);
+    home.patch("ConfigMap", "settings", &json!({"data": {"color": "green"}})).await.unwrap();
+    settings["data"]["color"] = "blue".into();
+    run(&ctx, "addon install edited edited", &[settings]);
+    assert_eq!(home.get("ConfigMap", "settings").await["data"]["color"], "blue");
 }

@@ -43,6 +43,7 @@ fn rejects((name, object, parts): InvalidObject) -> Case {
         for part in parts {
             assert!(message.contains(part), "no {part:?} in: {message}");
         }
+        assert!(!message.contains("should match"), "a regular expression is no explanation: {message}");
         let name = object["metadata"]["name"].as_str().unwrap();
         assert!(message.contains(name), "the object's name is missing in: {message}");
     })
@@ -56,7 +57,7 @@ fn clusters() -> Vec<InvalidObject> {
         (
             "a version without patch level",
             wrong(json!({"version": "v1.35"})),
-            &["spec.version", "v1.35", "^v1"],
+            &["spec.version", "v1.35", "such as v1.35.4"],
         ),
         ("a cluster without a host", wrong(json!({"hostRef": null})), &["spec.hostRef: Required value"]),
         (
@@ -137,7 +138,7 @@ fn clusters() -> Vec<InvalidObject> {
         (
             "an approved version without patch level",
             wrong(json!({"upgrade": {"approval": "Manual", "approvedVersion": "v1.36"}})),
-            &["spec.upgrade.approvedVersion", "v1.36", "^v1"],
+            &["spec.upgrade.approvedVersion", "v1.36", "such as v1.35.4"],
         ),
         (
             "a cluster with a dot in its name",
@@ -836,7 +837,7 @@ fn upgrades() -> Vec<InvalidObject> {
         (
             "an upgrade to a version without patch level",
             wrong(json!({"version": "v1.36"})),
-            &["spec.version", "v1.36", "^v1"],
+            &["spec.version", "v1.36", "such as v1.35.4"],
         ),
         (
             "an upgrade without a cluster",

@@ -1,5 +1,6 @@
 //! Creation of the cluster, while the operator is killed several times.
 
+use seedbed_crds::Quantity;
 use seedbed_seed::OPERATOR_UNIT;
 use seedbed_tests::objects::{condition, describe_conditions};
 use seedbed_tests::{Objects, TestContext, run_command};
@@ -100,11 +101,13 @@ pub async fn nodes_and_dns_are_ready(ctx: TestContext) {
         assert_eq!(info["kubeletVersion"], node["status"]["nodeInfo"]["kubeletVersion"]);
         assert_eq!(info["podCIDR"], node["spec"]["podCIDR"]);
         assert!(info["allocatableMemory"].is_string(), "{info}");
-        // In a virtual machine, the kernel reserves some of the memory.
-        if super::environment::is_container(&ctx) {
-            let (capacity, size) = (&node["status"]["capacity"], &machine["spec"]["machine"]);
-            assert_eq!(capacity["memory"], size["memory"]);
-            assert_eq!(capacity["cpu"], size["cpus"].to_string());
+        let (capacity, size) = (&node["status"]["capacity"], &machine["spec"]["machine"]);
+        assert_eq!(capacity["cpu"], size["cpus"].to_string());
+        // The kernel of a virtual machine and the file system need a part for themselves.
+        for (reported, field) in [("memory", "memory"), ("ephemeral-storage", "disk")] {
+            let bytes = |size: &Value| Quantity::from(size.as_str().unwrap()).bytes().unwrap();
+            let percent = bytes(&capacity[reported]) * 100 / bytes(&size[field]);
+            assert!((90..=100).contains(&percent), "{field}: {capacity}, expected {size}");
         }
     }
     let system = Objects::new(child.client, "kube-system");

@@ -29,12 +29,15 @@ pub async fn flannel_connects_nodes(ctx: TestContext) {
 
     let child = child_cluster(&ctx, CLUSTER).await;
     let flannel = Objects::new(child.client, "kube-flannel");
+    let node = flannel.get("Node", &nodes[0]).await;
+    let public = &node["metadata"]["annotations"]["flannel.alpha.coreos.com/public-ip"];
+    assert_eq!(public, &node["status"]["addresses"][0]["address"], "the API server's address moves");
     let daemon_set = flannel.get("DaemonSet", "kube-flannel-ds").await;
     let mut containers = daemon_set["spec"]["template"]["spec"]["containers"].clone();
     containers[0]["command"] = json!(["/does-not-exist"]);
     let change = json!({"spec": {"template": {"spec": {"containers": containers}}}});
     flannel.patch("DaemonSet", "kube-flannel-ds", &change).await.unwrap();
-    let message = "flannel: DaemonSet kube-flannel/kube-flannel-ds has 1 of 2 replicas";
+    let message = "flannel: DaemonSet kube-flannel/kube-flannel-ds has 1 of 2 replicas (pod kube-flannel-ds-";
     wait_for_addons(&ctx, "False", message).await;
 
     seed.delete("NodePool", &workers).await;

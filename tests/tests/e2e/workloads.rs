@@ -1,6 +1,5 @@
 //! Workloads in the cluster: a Service and a `NetworkPolicy`.
 
-use std::path::Path;
 use std::process::Command;
 
 use seedbed_tests::objects::describe_conditions;
@@ -110,53 +109,6 @@ pub async fn machines_networks_are_reachable(ctx: TestContext) {
         outside::IN_SERVICE_CIDR
     );
     run_on_each_node(&ctx, &child, &busybox_image(&child).await, &client).await;
-}
-
-/// Loads an image that no other registry has. A pod with this image must run on each node.
-pub async fn loaded_images_run_on_all_nodes(ctx: TestContext) {
-    let child = child_cluster(&ctx, CLUSTER).await;
-    let images = std::fs::read_dir(ctx.env.programs.release.join("images")).unwrap();
-    let mut images = images.map(|entry| entry.unwrap().path());
-    let source = images.find(|path| path.to_string_lossy().contains("kube-proxy")).unwrap();
-    let archive = std::env::temp_dir().join(format!("seedbed-web-{}.tar", std::process::id()));
-    let copied = std::process::Command::new("skopeo")
-        .args(["copy", "--quiet", "--insecure-policy"])
-        .arg(format!("oci-archive:{}", source.display()))
-        .arg(format!("docker-archive:{}:web:dev", archive.display()))
-        .status();
-    assert!(copied.unwrap().success());
-    relabel(&archive);
-    let loaded = ctx.env.instance().load_images(&ctx.env.seed_cluster.settings, &archive);
-    std::fs::remove_file(&archive).unwrap();
-    assert_eq!(loaded.unwrap(), ["docker.io/library/web:dev"]);
-    run_on_each_node(&ctx, &child, "web:dev", "exit 0").await;
-    let announced =
-        Objects::new(child.client.clone(), "kube-public").get("ConfigMap", "local-registry-hosting").await;
-    let host = format!("host: \"localhost:{}\"\n", ctx.env.seed_cluster.settings.registry_port());
-    assert_eq!(announced["data"]["localRegistryHosting.v1"], host);
-}
-
-/// Adds a label to the image in the archive, so that it is another image than kube-proxy's. The kubelet would otherwise pull
-/// kube-proxy's image again when it restarts kube-proxy, because somebody else has pulled the same image
-/// (<https://kep.k8s.io/2535>).
-fn relabel(archive: &Path) {
-    let dir = archive.with_extension("unpacked");
-    std::fs::create_dir(&dir).unwrap();
-    let tar = |action: &str| {
-        let mut tar = Command::new("tar");
-        tar.arg(action).arg("--file").arg(archive).arg("--directory").arg(&dir);
-        tar
-    };
-    run_command(&mut tar("--extract")).unwrap();
-    let read =
-        |name: &str| -> Value { serde_json::from_slice(&std::fs::read(dir.join(name)).unwrap()).unwrap() };
-    let name = read("manifest.json")[0]["Config"].as_str().unwrap().to_owned();
-    let mut config = read(&name);
-    config["config"]["Labels"] = json!({"name": "web"});
-    std::fs::write(dir.join(&name), config.to_string()).unwrap();
-    let files = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name());
-    run_command(tar("--create").args(files)).unwrap();
-    std::fs::remove_dir_all(&dir).unwrap();
 }
 
 /// Runs the script in a pod on each node of the sample, and waits until all have succeeded.

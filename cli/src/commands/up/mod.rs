@@ -65,7 +65,7 @@ pub(super) async fn up(
         Some(context) => ContextSelection::SetIfNew(context),
         None => ContextSelection::Keep,
     };
-    contexts::refresh(&seed, selection, Some(console)).await?;
+    contexts::refresh(&seed, selection, console, true).await?;
     if !(local.changed || sample.changed) {
         console.print_step("unchanged", "everything is up to date");
     }

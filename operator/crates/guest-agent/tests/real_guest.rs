@@ -113,6 +113,7 @@ impl Made {
                 cidr: "10.203.18.0/24".parse().unwrap(),
                 dns_domain: "guest.seedbed".to_owned(),
                 wildcard_domains: vec![WildcardDomain {
+                    is_exact: false,
                     name: "guest.seedbed.test".to_owned(),
                     address: INGRESS_ADDRESS.parse().unwrap(),
                 }],

@@ -196,13 +196,16 @@ pub struct NetworkSpec {
     pub owner: Owner,
 }
 
-/// A DNS domain in which every name has the same address, as has the domain itself.
+/// A DNS domain with one address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WildcardDomain {
     /// Name of the domain.
     pub name: String,
-    /// Address of all names.
+    /// Address of the domain.
     pub address: Ipv4Addr,
+    /// Whether only the domain itself has the address. Otherwise, all names below it have it too.
+    #[serde(default)]
+    pub is_exact: bool,
 }
 
 /// A DHCP reservation: an address for one network card.

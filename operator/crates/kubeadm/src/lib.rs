@@ -13,6 +13,8 @@
 //! | [`containerd`] | registry mirrors and trusted certificate authorities |
 //! | [`job`] | scripts that turn a guest into a node, and their files, such as the configuration of keepalived |
 //! | [`node_settings`] | the script that gives a running node other SSH keys and settings of containerd |
+//! | [`node_images`] | the script that gives a running node the images that users have loaded |
+//! | [`diagnosis`] | the script that finds out why a node does not come up |
 //! | [`upgrade`] | scripts that upgrade a node or roll it back |
 //! | [`etcd_recovery`] | the script that rebuilds etcd from one member |
 
@@ -20,9 +22,11 @@ pub mod cloudinit;
 pub mod cni;
 pub mod config;
 pub mod containerd;
+pub mod diagnosis;
 mod drop_in;
 pub mod etcd_recovery;
 pub mod job;
+pub mod node_images;
 pub mod node_settings;
 pub mod patch;
 pub mod timing;

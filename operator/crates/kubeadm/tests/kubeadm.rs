@@ -235,3 +235,29 @@ fn phase_groups_cover_all_init_phases() {
         assert!(phases.iter().any(|(_, phase)| phase == name), "kubeadm has no phase {name}");
     }
 }
+
+/// An upgrade runs kubeadm's phases one by one, so it would silently skip one that a new version adds.
+#[test]
+fn upgrade_jobs_run_every_phase_of_kubeadm() {
+    let Some(kubeadm) = kubeadm() else { return };
+    let scripts = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/upgrade")).unwrap();
+    let scripts: String = scripts.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect();
+    let others = std::env::var_os("SEEDBED_TEST_OTHERS").unwrap_or_default();
+    let others = std::env::split_paths(&others)
+        .map(|release| release.join("bin/kubeadm"))
+        .filter(|path| path.exists());
+    for kubeadm in others.chain([kubeadm]) {
+        let help = run(&kubeadm, Path::new("/nowhere"), &["upgrade", "apply", "--help"]);
+        let list = help.split("```").nth(1).unwrap().lines().filter(|line| !line.starts_with(' '));
+        let phases: Vec<_> = list.filter_map(|line| line.split_whitespace().next()).collect();
+        assert!(phases.contains(&"control-plane"), "{help}");
+        for phase in phases {
+            let is_run = [format!("upgrade apply phase {phase} "), format!("upgrade_phase {phase}\n")];
+            assert!(
+                is_run.iter().any(|call| scripts.contains(call)),
+                "{}: no job runs {phase}",
+                kubeadm.display()
+            );
+        }
+    }
+}

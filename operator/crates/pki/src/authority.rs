@@ -3,11 +3,11 @@
 use std::{fmt, net::IpAddr, time::Duration};
 
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, GeneralSubtree,
-    IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType,
-    date_time_ymd,
+    BasicConstraints, CertificateParams, CidrSubnet, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
+    GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, PKCS_ECDSA_P256_SHA256,
+    PublicKeyData, SanType, date_time_ymd,
 };
-use x509_parser::certificate::X509Certificate;
+use x509_parser::{certificate::X509Certificate, extensions::GeneralName};
 
 use super::{
     PkiError,
@@ -88,7 +88,7 @@ impl CertificateAuthority {
     }
 
     /// Generates a self-signed CA for one DNS domain, valid for ten years from `now` (in seconds since
-    /// 1970-01-01T00:00:00Z). Clients reject its certificates for other names; see RFC 5280, section 4.2.1.10.
+    /// 1970-01-01T00:00:00Z). Clients reject its certificates for other names and for addresses; see RFC 5280, section 4.2.1.10.
     pub fn generate_for_domain(domain: &str, now: i64) -> Result<Self, PkiError> {
         let what = format!("certificate authority for {domain}");
         let lifetime = Lifetime::starting(now, AUTHORITY_LIFETIME);
@@ -97,9 +97,24 @@ impl CertificateAuthority {
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         params.name_constraints = Some(NameConstraints {
             permitted_subtrees: vec![GeneralSubtree::DnsName(domain.to_owned())],
-            excluded_subtrees: Vec::new(),
+            // A constraint applies only to names of its own type.
+            excluded_subtrees: [CidrSubnet::V4([0; 4], [0; 4]), CidrSubnet::V6([0; 16], [0; 16])]
+                .map(GeneralSubtree::IpAddress)
+                .to_vec(),
         });
+        // Otherwise, it could also sign for mail and programs.
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         Self::self_signed(what, &params)
+    }
+
+    /// Returns true if the certificate of an authority forbids it to sign for IP addresses. That of the first release does not.
+    pub fn excludes_addresses(cert_pem: &str) -> Result<bool, PkiError> {
+        parse_certificate("certificate authority", cert_pem, |certificate| {
+            let constraints = certificate.name_constraints().ok().flatten();
+            let mut excluded =
+                constraints.iter().flat_map(|found| found.value.excluded_subtrees.iter().flatten());
+            excluded.any(|subtree| matches!(subtree.base, GeneralName::IPAddress(_)))
+        })
     }
 
     fn self_signed(what: String, params: &CertificateParams) -> Result<Self, PkiError> {

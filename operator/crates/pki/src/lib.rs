@@ -9,6 +9,7 @@ mod authority;
 mod cluster;
 mod key_pair;
 pub mod kubeconfig;
+pub mod serving_request;
 pub mod token;
 pub mod yaml;
 

@@ -132,7 +132,13 @@ fn authority_for_a_domain_signs_only_its_names() {
             [&GeneralName::DNSName("seedbed.test")]
         );
         assert!(constraints.critical && certificate.is_ca());
+        let excluded = constraints.value.excluded_subtrees.iter().flatten().map(|tree| &tree.base);
+        assert_eq!(
+            excluded.collect::<Vec<_>>(),
+            [&GeneralName::IPAddress(&[0; 8]), &GeneralName::IPAddress(&[0; 32])]
+        );
     });
+    assert!(CertificateAuthority::excludes_addresses(&ca.cert_pem).unwrap());
     let issued =
         ca.server_certificate("web", &["*.demo.seedbed.test"], &[], Lifetime::starting(NOW, DAY)).unwrap();
     assert_signed_by(&issued.cert_pem, &ca.cert_pem);

@@ -51,11 +51,13 @@ fn ready() -> MachineObservation {
         join_token_missing: Observed::Known(false),
         node_missing: false,
         had_node: false,
+        serving_request: false,
         fenced: false,
         node: Observed::Known(Some(Node {
             ready: true,
             message: String::new(),
             settings_applied: true,
+            pressure: None,
             cordoned: false,
             cordoned_for_resize: false,
         })),

@@ -67,6 +67,25 @@ pub fn desired(cluster: &DevClusterSpec, version: Version) -> Vec<DesiredAddon> 
     network.into_iter().chain(addons).collect()
 }
 
+/// The limit of an add-on's values as JSON, in bytes. They reach Helm in an environment variable, which Linux limits to 128 KiB.
+const MAX_VALUES: usize = 120 << 10;
+
+/// Returns the add-ons whose values are too large, each with a message.
+pub fn oversized(cluster: &DevClusterSpec) -> Vec<(&str, String)> {
+    let network = pod_network::release(cluster.cni.type_).map(|(name, _)| (name, &cluster.cni.values));
+    let all =
+        network.into_iter().chain(cluster.addons.iter().map(|addon| (addon.name.as_str(), &addon.values)));
+    let sizes = all.map(|(name, values)| (name, json!(values).to_string().len()));
+    let describe = |(name, size): (_, usize)| {
+        let (found, limit) = (size.div_ceil(1 << 10), MAX_VALUES >> 10);
+        let message = format!(
+            "{name}: found values of {found} KiB, expected at most {limit} KiB: leave out those that equal the chart's defaults"
+        );
+        (name, message)
+    };
+    sizes.filter(|(_, size)| *size > MAX_VALUES).map(describe).collect()
+}
+
 /// A Job in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddonJob {

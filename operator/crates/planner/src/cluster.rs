@@ -39,8 +39,8 @@ pub struct ControlPlaneMachine {
 pub struct ClusterObservation {
     /// Whether `spec.paused` is set.
     pub paused: bool,
-    /// An error in the spec that the schema cannot find.
-    pub spec: Result<(), SpecError>,
+    /// An error in the spec that the schema cannot find, or else warnings about it.
+    pub spec: Result<Vec<String>, SpecError>,
     /// Whether the host is reachable.
     pub host: Observed<()>,
     /// The state of the cluster's allocations.
@@ -463,7 +463,7 @@ mod tests {
     fn new_cluster() -> ClusterObservation {
         ClusterObservation {
             paused: false,
-            spec: Ok(()),
+            spec: Ok(Vec::new()),
             host: Observed::Known(()),
             allocations: AllocationState::Missing,
             cidr_conflict: false,

@@ -135,6 +135,8 @@ pub struct Node {
     pub ready: bool,
     /// The kubelet's message if the node is not Ready.
     pub message: String,
+    /// What the node is short of, in the kubelet's words, if that keeps new pods away.
+    pub pressure: Option<String>,
     /// Whether the node has its labels and its pod CIDR.
     pub settings_applied: bool,
     /// Whether the node is cordoned.
@@ -223,6 +225,8 @@ pub struct MachineObservation {
     pub had_node: bool,
     /// The machine's node.
     pub node: Observed<Option<Node>>,
+    /// Whether the kubelet waits for the approval of a serving certificate for its own name and address.
+    pub serving_request: bool,
 }
 
 crate::effect::effects! {
@@ -266,6 +270,8 @@ crate::effect::effects! {
         RecordFailure => "recording that kubeadm failed",
         /// Apply the labels and the pod CIDR to the node.
         ApplyNodeSettings => "applying labels and pod CIDR to the node",
+        /// Approve the kubelet's requests for a serving certificate.
+        ApproveServingCertificate => "approving the kubelet's serving certificate",
         /// Cordon the node until its machine is resized.
         CordonForResize => "cordoning the node for a restart",
         /// Give the libvirt domain, which is off, other processors and memory.
@@ -505,9 +511,13 @@ fn decide_node(observed: &MachineObservation) -> Decision {
             wait(Reason::NodeNotRegistered, "waiting for the kubelet to register the node", RequeueHint::Soon)
         }
         Some(node) if !node.settings_applied => Decision::Run(Effect::ApplyNodeSettings),
+        Some(_) if observed.serving_request => Decision::Run(Effect::ApproveServingCertificate),
         Some(node) if let Some(resize) = &observed.resize => resize::decide_running(observed, resize, node),
         Some(node) if !node.ready => wait(Reason::NodeNotReady, node.message.clone(), RequeueHint::Soon),
         Some(node) if node.cordoned_for_resize => Decision::Run(Effect::UncordonAfterResize),
+        Some(Node { pressure: Some(message), .. }) => {
+            wait(Reason::NodeUnderPressure, message.clone(), RequeueHint::Resync)
+        }
         Some(_) => Decision::Done,
     }
 }

@@ -1,5 +1,7 @@
 //! The pod networks that Helm installs: Flannel, Cilium and Calico.
 
+use std::net::Ipv4Addr;
+
 use seedbed_crds::{Addon, Cni, CniType};
 use serde_json::{Map, Value, json};
 
@@ -10,6 +12,8 @@ pub struct ClusterAddresses<'a> {
     pub pod_cidr: &'a str,
     /// The host and port of the API server. Cilium uses them, so that it also works without kube-proxy.
     pub api_server: (&'a str, u16),
+    /// The host's address in the cluster's network.
+    pub gateway: Ipv4Addr,
 }
 
 /// Returns name and namespace of the pod network's Helm release; none if no chart installs it.
@@ -25,11 +29,14 @@ pub fn release(type_: CniType) -> Option<(&'static str, &'static str)> {
 /// Returns the add-on that installs the pod network; none if no chart does.
 pub fn addon(cni: &Cni, cluster: ClusterAddresses<'_>) -> Option<Addon> {
     let (name, namespace) = release(cni.type_)?;
-    let ClusterAddresses { pod_cidr, api_server: (host, port) } = cluster;
+    let ClusterAddresses { pod_cidr, api_server: (host, port), gateway } = cluster;
     let (chart, version, defaults) = match cni.type_ {
         CniType::Bridge | CniType::None => return None,
         // The image of the add-ons contains this chart. Like kube-proxy, Flannel uses nftables.
-        CniType::Flannel => (None, None, json!({"podCidr": pod_cidr, "flannel": {"enableNFTables": true}})),
+        CniType::Flannel => {
+            let flannel = json!({"enableNFTables": true, "args": ["--ip-masq", "--kube-subnet-mgr"]});
+            (None, None, json!({"podCidr": pod_cidr, "flannel": flannel}))
+        }
         CniType::Cilium => (
             Some("oci://quay.io/cilium/charts/cilium"),
             Some("1.20.5"),
@@ -53,13 +60,21 @@ pub fn addon(cni: &Cni, cluster: ClusterAddresses<'_>) -> Option<Addon> {
             }}}),
         ),
     };
+    let mut values = merge(object(defaults), cni.values.clone());
+    if cni.type_ == CniType::Flannel
+        && let Some(Value::Array(arguments)) = values.get_mut("flannel").and_then(|all| all.get_mut("args"))
+        && !arguments.iter().filter_map(Value::as_str).any(|argument| argument.starts_with("--iface"))
+    {
+        // Flannel prefers permanent addresses to those from DHCP, and would take the API server's, which moves, for the node's.
+        arguments.push(format!("--iface-can-reach={gateway}").into());
+    }
     Some(Addon {
         manifest: None,
         name: name.to_owned(),
         chart: chart.map(str::to_owned),
         version: version.map(str::to_owned),
         namespace: Some(namespace.to_owned()),
-        values: merge(object(defaults), cni.values.clone()),
+        values,
     })
 }
 
@@ -98,8 +113,26 @@ mod tests {
     use super::*;
 
     fn install(type_: CniType, values: Value) -> Option<Addon> {
-        let cluster = ClusterAddresses { pod_cidr: "10.100.0.0/16", api_server: ("10.64.0.11", 6443) };
+        let cluster = ClusterAddresses {
+            pod_cidr: "10.100.0.0/16",
+            api_server: ("10.64.0.11", 6443),
+            gateway: [10, 64, 0, 1].into(),
+        };
         addon(&Cni { type_, values: object(values) }, cluster)
+    }
+
+    #[test]
+    fn flannel_uses_the_nodes_own_address_unless_the_user_chooses() {
+        let last = |values| {
+            install(CniType::Flannel, values).unwrap().values["flannel"]["args"]
+                .as_array()
+                .unwrap()
+                .last()
+                .cloned()
+        };
+        assert_eq!(last(json!({})).unwrap(), "--iface-can-reach=10.64.0.1");
+        assert_eq!(last(json!({"flannel": {"args": ["--v=2"]}})).unwrap(), "--iface-can-reach=10.64.0.1");
+        assert_eq!(last(json!({"flannel": {"args": ["--iface=eth1"]}})).unwrap(), "--iface=eth1");
     }
 
     #[test]
@@ -122,7 +155,8 @@ mod tests {
         assert_eq!(values["kubeProxyReplacement"], true);
         assert_eq!(values["k8sServiceHost"], "10.64.0.11");
         let values = install(CniType::Flannel, json!({"flannel": {"backend": "host-gw"}})).unwrap().values;
-        assert_eq!(values["flannel"], json!({"enableNFTables": true, "backend": "host-gw"}));
+        assert_eq!(values["flannel"]["backend"], "host-gw");
+        assert_eq!(values["flannel"]["enableNFTables"], true);
     }
 
     #[test]

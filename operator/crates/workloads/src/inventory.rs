@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::Finding;
+use crate::{Finding, essentials};
+
+/// How many objects of one kind the rules look at, not counting those that none of them is interested in.
+const MAX_OBJECTS: usize = 2000;
 
 /// The kinds that the rules read, with the paths of their lists. A cluster may lack some of them, which then have no objects.
 pub const LISTS: [(&str, &str); 12] = [
@@ -37,9 +40,12 @@ impl Inventory {
         Self { groups: names.collect(), objects: BTreeMap::new() }
     }
 
-    /// Adds the list of a kind, as the API server returns it.
-    pub fn add(&mut self, kind: &str, list: &Value) {
-        self.objects.insert(kind.to_owned(), list["items"].as_array().cloned().unwrap_or_default());
+    /// Adds an object, as the API server returns it.
+    pub fn add(&mut self, kind: &str, object: &Value) {
+        let objects = self.objects.entry(kind.to_owned()).or_default();
+        if objects.len() < MAX_OBJECTS {
+            objects.extend(essentials(kind, object));
+        }
     }
 
     /// Returns true if the API server has the group of this path in [`LISTS`].

@@ -7,6 +7,7 @@
 
 mod budgets;
 mod claims;
+mod essentials;
 mod inventory;
 mod metrics;
 mod releases;
@@ -15,6 +16,7 @@ mod volumes;
 
 use std::fmt;
 
+pub use essentials::essentials;
 pub use inventory::{Inventory, LISTS};
 pub use releases::{ReleaseWorkload, unready};
 pub use volumes::{LocalVolume, is_bound, local_volumes, needs_pods};

@@ -1,5 +1,7 @@
 //! Finds workloads of Helm releases whose pods are not Ready.
 
+use std::fmt;
+
 use serde_json::Value;
 
 /// A `Deployment`, `StatefulSet` or `DaemonSet` of a Helm release.
@@ -8,7 +10,11 @@ pub struct ReleaseWorkload {
     /// Namespace and name of the release.
     release: (String, String),
     /// Kind, namespace and name, such as `Deployment metallb/controller`.
-    object: String,
+    pub object: String,
+    /// The namespace of its pods.
+    pub namespace: String,
+    /// The label selector of its pods; empty if it has only expressions.
+    pub selector: String,
     desired: i64,
     ready: i64,
 }
@@ -25,27 +31,40 @@ impl ReleaseWorkload {
         } else {
             (spec["replicas"].as_i64().unwrap_or(1), &status["readyReplicas"])
         };
+        let labels = spec["selector"]["matchLabels"].as_object().into_iter().flatten();
         Some(Self {
             release: (
                 annotation("meta.helm.sh/release-namespace")?,
                 annotation("meta.helm.sh/release-name")?,
             ),
             object: format!("{kind} {}/{}", text(&metadata["namespace"])?, text(&metadata["name"])?),
+            namespace: text(&metadata["namespace"])?,
+            selector: labels
+                .filter_map(|(key, value)| Some(format!("{key}={}", value.as_str()?)))
+                .collect::<Vec<_>>()
+                .join(","),
             desired,
             ready: ready.as_i64().unwrap_or(0),
         })
     }
 }
 
-/// Describes the workloads of a release that have fewer Ready pods than desired.
-pub fn unready(workloads: &[ReleaseWorkload], namespace: &str, name: &str) -> Vec<String> {
+impl fmt::Display for ReleaseWorkload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} has {} of {} replicas", self.object, self.ready, self.desired)
+    }
+}
+
+/// Returns the workloads of a release that have fewer Ready pods than desired.
+pub fn unready<'a>(
+    workloads: &'a [ReleaseWorkload],
+    namespace: &str,
+    name: &str,
+) -> Vec<&'a ReleaseWorkload> {
     let is_unready = |workload: &&ReleaseWorkload| {
         workload.release.0 == namespace && workload.release.1 == name && workload.ready < workload.desired
     };
-    let describe = |workload: &ReleaseWorkload| {
-        format!("{} has {} of {} replicas", workload.object, workload.ready, workload.desired)
-    };
-    workloads.iter().filter(is_unready).map(describe).collect()
+    workloads.iter().filter(is_unready).collect()
 }
 
 #[cfg(test)]
@@ -53,6 +72,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn unready(workloads: &[ReleaseWorkload], namespace: &str, name: &str) -> Vec<String> {
+        super::unready(workloads, namespace, name).iter().map(ToString::to_string).collect()
+    }
 
     fn workload(kind: &str, spec: &Value, status: &Value) -> ReleaseWorkload {
         let annotations =

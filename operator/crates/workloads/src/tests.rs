@@ -8,10 +8,8 @@ use super::*;
 fn inventory(groups: &[&str], objects: &[(&str, Value)]) -> Inventory {
     let groups: Vec<Value> = groups.iter().map(|name| json!({"name": name})).collect();
     let mut inventory = Inventory::new(&json!({"groups": groups}));
-    for (kind, _) in LISTS {
-        let items: Vec<&Value> =
-            objects.iter().filter(|(of, _)| *of == kind).map(|(_, object)| object).collect();
-        inventory.add(kind, &json!({"items": items}));
+    for (kind, object) in objects {
+        inventory.add(kind, object);
     }
     inventory
 }
@@ -178,4 +176,16 @@ fn volumes_are_local_to_the_nodes_that_have_their_data() {
         let found: Vec<_> = found.into_iter().flat_map(|volume| volume.nodes).collect();
         assert_eq!(found.join(" "), expected, "{volume}");
     }
+}
+
+#[test]
+fn inventory_does_not_grow_with_the_size_of_objects() {
+    let size = |text: &str| {
+        let metadata = json!({"name": "a", "annotations": {"note": text}, "managedFields": [text]});
+        let spec =
+            json!({"type": "LoadBalancer", "rules": [text], "metrics": [{"type": "Pods", "pods": text}]});
+        let objects = LISTS.map(|(kind, _)| (kind, json!({"metadata": metadata, "spec": spec})));
+        format!("{:?}", inventory(&[], &objects)).len()
+    };
+    assert_eq!(size(&"x".repeat(200_000)), size(""));
 }

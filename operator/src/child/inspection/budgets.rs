@@ -6,7 +6,7 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use seedbed_planner::upgrade::preflight::Budget;
 
-use crate::child::inspection::for_each;
+use crate::kube_ext::list::for_each;
 
 pub(super) async fn list(client: &Client) -> Result<Vec<Budget>, kube::Error> {
     let api = Api::<PodDisruptionBudget>::all(client.clone());

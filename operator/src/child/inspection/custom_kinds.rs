@@ -6,7 +6,7 @@ use kube::{Api, Client, ResourceExt};
 use seedbed_planner::upgrade::preflight::CustomKind;
 use serde::{Deserialize, Serialize};
 
-use crate::child::inspection::for_each;
+use crate::kube_ext::list::for_each;
 
 /// A `CustomResourceDefinition` without its schemas, which are most of its size.
 type Definition = Object<Spec, Status>;

@@ -4,7 +4,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use kube::api::ListParams;
 use kube::{Api, Client};
 
-use crate::child::inspection::for_each;
+use crate::kube_ext::list::for_each;
 
 /// Label by which kubeadm finds the Deployment.
 const SELECTOR: &str = "k8s-app=kube-dns";

@@ -7,16 +7,13 @@ mod metrics;
 mod pods;
 mod webhooks;
 
-use std::fmt::Debug;
 use std::time::Duration;
 
 use http::Request;
-use kube::api::ListParams;
-use kube::{Api, Client};
+use kube::Client;
 use seedbed_crds::RequestCounts;
 use seedbed_planner::Observed;
 use seedbed_planner::upgrade::preflight::{ClusterInspection, ControlPlanePod};
-use serde::de::DeserializeOwned;
 
 use crate::child::{ChildClusterError, ClusterKey};
 use crate::kube_ext::client::RequestTimeout;
@@ -24,8 +21,6 @@ use crate::kube_ext::client::RequestTimeout;
 /// Timeout of each part of the inspection, including all pages of a list. The metrics of an API server have
 /// several megabytes, and an API server on an emulated processor needs tens of seconds to write them.
 const TIMEOUT: Duration = Duration::from_mins(1);
-/// Number of objects per page of a list.
-const PAGE_SIZE: u32 = 100;
 
 /// Inspects all parts concurrently.
 pub(super) async fn inspect(client: &Client, cluster: &ClusterKey) -> ClusterInspection {
@@ -88,22 +83,6 @@ async fn with_timeout<T>(
     }
 }
 
-/// Lists all objects page by page, and calls `visit` for each.
-async fn for_each<K>(api: &Api<K>, params: ListParams, mut visit: impl FnMut(K)) -> Result<(), kube::Error>
-where
-    K: Clone + DeserializeOwned + Debug,
-{
-    let mut params = params.limit(PAGE_SIZE);
-    loop {
-        let list = api.list(&params).await?;
-        list.items.into_iter().for_each(&mut visit);
-        match list.metadata.continue_.filter(|token| !token.is_empty()) {
-            Some(token) => params = params.continue_token(&token),
-            None => return Ok(()),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::{Arc, Mutex};
@@ -152,7 +131,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn all_pages_of_a_list_are_read() {
         let client = client(|request: ReceivedRequest| {
-            assert!(request.query.contains("limit=100"), "{}", request.query);
+            assert!(request.query.contains("limit="), "{}", request.query);
             let pod = |name: &str| json!([{"metadata": {"name": name}}]);
             std::future::ready(if request.query.contains("continue=more") {
                 list(&pod("b"))

@@ -5,7 +5,8 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use seedbed_planner::upgrade::preflight::ControlPlanePod;
 
-use crate::child::inspection::for_each;
+use crate::child::pod_problems::{is_ready, problem_of};
+use crate::kube_ext::list::for_each;
 
 /// Label that kubeadm sets on the pods.
 const SELECTOR: &str = "tier=control-plane";
@@ -14,7 +15,12 @@ pub(super) async fn list(client: &Client) -> Result<Vec<ControlPlanePod>, kube::
     let api = Api::<Pod>::namespaced(client.clone(), "kube-system");
     let mut pods = Vec::new();
     for_each(&api, ListParams::default().labels(SELECTOR), |pod: Pod| {
-        pods.push(ControlPlanePod { name: pod.name_any(), ready: is_ready(&pod), restarts: restarts(&pod) });
+        pods.push(ControlPlanePod {
+            name: pod.name_any(),
+            ready: is_ready(&pod),
+            restarts: restarts(&pod),
+            problem: problem_of(&pod),
+        });
     })
     .await?;
     Ok(pods)
@@ -26,11 +32,4 @@ fn restarts(pod: &Pod) -> i64 {
         .flat_map(|status| status.container_statuses.iter().flatten())
         .map(|container| i64::from(container.restart_count))
         .sum()
-}
-
-fn is_ready(pod: &Pod) -> bool {
-    pod.status
-        .iter()
-        .flat_map(|status| status.conditions.iter().flatten())
-        .any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }

@@ -11,7 +11,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use seedbed_planner::Observed;
 use seedbed_planner::upgrade::preflight::{ServiceName, Webhook};
 
-use crate::child::inspection::for_each;
+use crate::kube_ext::list::for_each;
 use crate::kube_ext::response::api_message;
 
 /// Label of `EndpointSlice`s with the name of their Service.

@@ -12,7 +12,7 @@ use seedbed_planner::Observed;
 use seedbed_workloads::ReleaseWorkload;
 use tokio::sync::Notify;
 
-use super::{ClusterWatcher, Tracked, edit};
+use super::{ClusterWatcher, Tracked, edit, paged};
 use crate::child::ObjectName;
 
 /// The label that Helm adds to all objects of a release.
@@ -84,7 +84,7 @@ impl ClusterWatcher {
         };
         let mut listed = BTreeMap::new();
         self.watch(
-            || watcher::watcher(api.clone(), watcher::Config::default().labels(SELECTOR)),
+            || watcher::watcher(api.clone(), paged().labels(SELECTOR)),
             |state, event| {
                 let kind = &mut state.releases.kinds[index];
                 match event {

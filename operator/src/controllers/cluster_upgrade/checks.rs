@@ -1,5 +1,7 @@
 //! Runs the checks of an upgrade in its cluster.
 
+use std::collections::BTreeMap;
+
 use futures::future::join_all;
 use seedbed_crds::{HttpGetCheck, UpgradeCheck};
 use seedbed_planner::Observed;
@@ -53,14 +55,24 @@ fn dry_run_result(result: Result<(), ChildClusterError>) -> Observed<Result<(), 
     }
 }
 
-/// Returns the results of the checks during the soak. `key` identifies the soak in the cache.
-pub async fn observe(scope: &UpgradeScope, key: &str, reconciler: &Reconciler) -> Vec<(String, Check)> {
+/// Returns the results of the checks during the soak, and the problems of their pods. `key` identifies the soak in the cache.
+pub async fn observe(
+    scope: &UpgradeScope,
+    key: &str,
+    reconciler: &Reconciler,
+) -> (Vec<(String, Check)>, BTreeMap<String, String>) {
     let checks = &scope.upgrade.spec.checks;
     let jobs = if checks.iter().any(|check| check.job.is_some()) {
         Observed::from(scope.child.check_jobs(&metadata::uid(&scope.upgrade)).await)
     } else {
         Observed::Known(Vec::new())
     };
+    let mut problems = BTreeMap::new();
+    for found in jobs.known().into_iter().flatten().filter(|found| found.state != ChildJobState::Complete) {
+        // The problem only adds to a message, which stays true without it.
+        let problem = scope.child.pod_problem(&found.job.namespace, &found.job.pod_selector()).await;
+        problems.extend(problem.ok().flatten().map(|problem| (found.check.clone(), problem)));
+    }
     let jobs = &jobs;
     let run = |check: UpgradeCheck| async move {
         let result = match &check.http_get {
@@ -69,7 +81,7 @@ pub async fn observe(scope: &UpgradeScope, key: &str, reconciler: &Reconciler) -
         };
         (check.name, result)
     };
-    join_all(checks.iter().cloned().map(run)).await
+    (join_all(checks.iter().cloned().map(run)).await, problems)
 }
 
 fn job_state(jobs: &[CheckJobStatus], check: &str) -> ChildJobState {

@@ -103,7 +103,8 @@ async fn start_job(
         from: scope.from.to_string(),
         to: scope.to.to_string(),
         emulated: scope.emulated(),
-        replaces_kubelet: scope.replaces_kubelet(&step.target, ctx),
+        replaces_kubelet: scope.replaces_kubelet(&target.machine, ctx),
+        has_emulated_processors: scope.has_emulated_processors,
         stop: upgrade_state.earlier_tokens(step),
         configuration,
     })

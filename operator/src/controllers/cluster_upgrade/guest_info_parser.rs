@@ -201,7 +201,7 @@ mod tests {
         });
         let script = seedbed_kubeadm::upgrade::GUEST_INFO_SCRIPT;
         let start = script.find("get() {").unwrap();
-        let script = script[start..].replace("127.0.0.1/2381", &format!("127.0.0.1/{port}"));
+        let script = format!("etcd_probes=/dev/tcp/127.0.0.1/{port}\n{}", &script[start..]);
         let output = Command::new("bash").args(["-c", &script]).output().unwrap();
         server.join().unwrap();
         let text = format!(

@@ -356,12 +356,9 @@ async fn soak(
     let is_over =
         elapsed.is_some_and(|elapsed| SignedDuration::try_from(soak).is_ok_and(|soak| elapsed >= soak));
     let key = format!("{} {is_over}", metadata::uid(&scope.upgrade));
-    let observed = SoakObservation {
-        restarts,
-        requests: requests(scope, &key, reconciler).await,
-        checks: checks::observe(scope, &key, reconciler).await,
-    };
-    (health, observed)
+    let requests = requests(scope, &key, reconciler).await;
+    let (checks, pod_problems) = checks::observe(scope, &key, reconciler).await;
+    (health, SoakObservation { restarts, requests, checks, pod_problems })
 }
 
 /// Returns the cached request counts of the API server, or queries them.
@@ -429,8 +426,7 @@ async fn health_problem(
     match pods {
         Observed::Unknown(why) => return Some(why.clone()),
         Observed::Known(pods) => {
-            let not_ready: Vec<_> =
-                pods.iter().filter(|pod| !pod.ready).map(|pod| pod.name.as_str()).collect();
+            let not_ready: Vec<_> = pods.iter().filter(|pod| !pod.ready).map(ToString::to_string).collect();
             if !not_ready.is_empty() {
                 return Some(format!("not Ready: {}", not_ready.join(", ")));
             }

@@ -206,8 +206,6 @@ fn targets(
     to: Version,
     ctx: &ControllerContext,
 ) -> UpgradeTargets {
-    let release = |version: Version| ctx.caches.release_for(upgradable.cluster, &version.to_string());
-    let etcd = |version| Some(release(version)?.spec.components.etcd);
     let pools = |filter: &dyn Fn(&NodePool) -> bool| -> Vec<String> {
         let pools = upgradable.pools.iter().filter(|pool| filter(pool));
         pools.map(ResourceExt::name_any).collect()
@@ -218,8 +216,19 @@ fn targets(
         pools: pools(&|_| true),
         held: pools(&|pool| pool.spec.hold_version),
         replaced: pools(&|pool| is_replaced(pool) && !pool.spec.hold_version),
-        etcd: etcd(from).zip(etcd(to)),
+        etcd: etcd_versions(upgradable.cluster, from, to, ctx),
     }
+}
+
+fn etcd_versions(
+    cluster: &DevCluster,
+    from: Version,
+    to: Version,
+    ctx: &ControllerContext,
+) -> Option<(String, String)> {
+    let etcd =
+        |version: Version| Some(ctx.caches.release_for(cluster, &version.to_string())?.spec.components.etcd);
+    etcd(from).zip(etcd(to))
 }
 
 async fn observe(
@@ -236,6 +245,10 @@ async fn observe(
     PreflightInput {
         cluster: metadata::name(cluster),
         host: cluster.spec.host_ref.name.clone(),
+        etcd: view
+            .api_version
+            .known()
+            .and_then(|from| etcd_versions(cluster, Version::parse(from)?, to, ctx)),
         from: match view.api_version {
             Observed::Known(text) => match Version::parse(&text) {
                 Some(version) => Observed::Known(version),

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use kube::ResourceExt;
 use seedbed_crds::{
-    ClusterUpgrade, DevCluster, DevMachine, NodePool, UpgradePhase, UpgradeStep, UpgradeStepState,
-    UpgradeTarget, UpgradeTargetKind,
+    ClusterUpgrade, DevCluster, DevMachine, LocalReference, NodePool, UpgradePhase, UpgradeStep,
+    UpgradeStepState, UpgradeTargetKind,
 };
 use seedbed_guest_agent::Guest;
 use seedbed_hypervisor::{Hypervisor, Owner};
@@ -23,9 +23,8 @@ use crate::resources::machine;
 use crate::resources::machine::control_planes;
 use crate::resources::upgrade::JournalEntry;
 
-/// Number of machines that preload images in parallel: enough to use the host, and few enough that guests do
-/// not wait for each other.
-const MAX_PARALLEL_PRELOADS: usize = 4;
+/// How many machines with emulated processors work at the same time. More would only wait for each other.
+const MAX_PARALLEL_EMULATED: usize = 4;
 
 /// A started upgrade with the cluster, host and clients that its steps need.
 pub struct UpgradeScope {
@@ -37,6 +36,8 @@ pub struct UpgradeScope {
     pub cluster: DevCluster,
     /// The connection to the cluster's host.
     pub hypervisor: Arc<dyn Hypervisor>,
+    /// Whether the host emulates the processors of its machines.
+    pub has_emulated_processors: bool,
     /// The client of the cluster.
     pub child: Arc<dyn ChildCluster>,
     /// The old version.
@@ -77,7 +78,16 @@ impl UpgradeScope {
         let Some((from, to)) = Version::parse(&entry.from).zip(Version::parse(&entry.to)) else {
             return missing("cannot parse the versions of the upgrade");
         };
-        Ok(Ok(Self { hypervisor: ctx.hosts.hypervisor(&host), upgrade, entry, cluster, child, from, to }))
+        Ok(Ok(Self {
+            hypervisor: ctx.hosts.hypervisor(&host),
+            has_emulated_processors: host.spec.is_emulated(),
+            upgrade,
+            entry,
+            cluster,
+            child,
+            from,
+            to,
+        }))
     }
 
     /// Returns the minor version that the new control plane emulates until `Commit`; none for a patch
@@ -99,6 +109,7 @@ impl UpgradeScope {
         all.retain(|machine| machine.metadata.deletion_timestamp.is_none());
         let target = &step.target;
         let is_rollback = step.state == UpgradeStepState::RollingBack;
+        let all_at_once = if self.has_emulated_processors { MAX_PARALLEL_EMULATED } else { usize::MAX };
         let (machines, max_parallel) = match target.kind {
             // The other control planes continue. The cluster replaces this one after the upgrade.
             UpgradeTargetKind::DevMachine if !target_exists && !control_planes(&all).is_empty() => {
@@ -109,6 +120,12 @@ impl UpgradeScope {
             }
             UpgradeTargetKind::DevCluster => match step.phase {
                 UpgradePhase::Commit | UpgradePhase::Verify => (non_empty(control_planes(&all))?, 1),
+                UpgradePhase::Preload => {
+                    let mut machines = non_empty(control_planes(&all))?;
+                    let pools = ctx.caches.pools_of_cluster(&self.cluster);
+                    machines.extend(pools.iter().flat_map(|pool| workers(pool, is_rollback, ctx)));
+                    (machines, all_at_once)
+                }
                 UpgradePhase::Addons => {
                     let mut first = non_empty(control_planes(&all))?;
                     first.truncate(1);
@@ -120,21 +137,15 @@ impl UpgradeScope {
                 let Some(pool) = ctx.caches.pool(&metadata::namespace(&self.cluster), &target.name) else {
                     return Some((Vec::new(), 1));
                 };
-                // Only nodes are upgraded. The upgrade waits for machines that may still join, and for those
-                // whose status was lost.
-                let awaits_joining = !is_rollback;
-                let mut machines = ctx.caches.machines_of_pool(&pool);
-                machines.retain(|m| machine::is_node(m) || awaits_joining && machine::can_still_join(m));
-                machines.sort_by_key(|m| (names::machine_index(&m.name_any(), &target.name), m.name_any()));
                 let strategy = &pool.spec.strategy;
                 let replicas = u32::try_from(pool.spec.replicas).unwrap_or(0);
                 let rollout = Rollout::resolve(&strategy.max_surge, &strategy.max_unavailable, replicas);
                 let max_parallel = match step.phase {
                     // An upgrade in place has no surge, so at least one node has to be unavailable.
                     UpgradePhase::Nodes if !is_rollback => rollout.max_unavailable.max(1) as usize,
-                    _ => MAX_PARALLEL_PRELOADS,
+                    _ => all_at_once,
                 };
-                (machines, max_parallel)
+                (workers(&pool, is_rollback, ctx), max_parallel)
             }
             UpgradeTargetKind::Other(_) => return None,
         };
@@ -163,10 +174,11 @@ impl UpgradeScope {
         ctx.caches.machines_by_pool(&self.cluster, keeps_version).into_keys().collect()
     }
 
-    /// Returns true if this machine or pool gets the new kubelet: in place, or with the machines that replace its workers.
-    pub fn replaces_kubelet(&self, target: &UpgradeTarget, ctx: &ControllerContext) -> bool {
-        let pool = ctx.caches.pool(&metadata::namespace(&self.cluster), &target.name);
-        self.has_step(UpgradePhase::Nodes, &target.name) || pool.is_some_and(|pool| !pool.spec.hold_version)
+    /// Returns true if the machine gets the new kubelet, or the machine that replaces it does.
+    pub fn replaces_kubelet(&self, machine: &DevMachine, ctx: &ControllerContext) -> bool {
+        let Some(LocalReference { name }) = &machine.spec.pool_ref else { return true };
+        let pool = ctx.caches.pool(&metadata::namespace(machine), name);
+        self.has_step(UpgradePhase::Nodes, name) || pool.is_some_and(|pool| !pool.spec.hold_version)
     }
 
     fn has_step(&self, phase: UpgradePhase, target: &str) -> bool {
@@ -177,6 +189,15 @@ impl UpgradeScope {
         let (domain, owner, guest) = guest_of(&machine, &self.cluster, self.hypervisor.clone(), &ctx.clock);
         MachineTarget { machine, domain, owner, guest }
     }
+}
+
+/// Returns the workers that a step changes, in order. Only nodes are upgraded. The upgrade waits for machines that may still join, and
+/// for those whose status was lost.
+fn workers(pool: &NodePool, is_rollback: bool, ctx: &ControllerContext) -> Vec<DevMachine> {
+    let mut machines = ctx.caches.machines_of_pool(pool);
+    machines.retain(|m| machine::is_node(m) || !is_rollback && machine::can_still_join(m));
+    machines.sort_by_key(|m| (names::machine_index(&m.name_any(), &pool.name_any()), m.name_any()));
+    machines
 }
 
 fn non_empty(machines: Vec<&DevMachine>) -> Option<Vec<DevMachine>> {

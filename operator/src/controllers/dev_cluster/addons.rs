@@ -11,7 +11,7 @@ use seedbed_planner::addons::{self, AddonAction, AddonJob, AddonObservation, des
 use seedbed_planner::names::ingress_domain;
 use seedbed_planner::pod_network::{self, ClusterAddresses};
 use seedbed_planner::upgrade::Version;
-use seedbed_planner::{Observed, format};
+use seedbed_planner::{Observed, format, ipam};
 
 use super::scope::ClusterScope;
 use crate::child::{self, ChildCluster, ExistingAddonJob};
@@ -73,7 +73,7 @@ pub async fn observe(
 /// waits for.
 fn requirements(scope: &ClusterScope) -> Result<(bool, Version), String> {
     let cluster = &scope.cluster;
-    let node_ready = scope.control_planes().into_iter().any(machine::is_ready);
+    let node_ready = scope.control_planes().into_iter().any(machine::is_working);
     let installs_network = pod_network::release(cluster.spec.cni.type_).is_some();
     if !(node_ready || installs_network && is_initialized(cluster, scope.allocations())) {
         return Err("the control plane is not ready".to_owned());
@@ -114,7 +114,10 @@ pub fn next_action(scope: &ClusterScope, state: &ObservedAddons) -> Option<Addon
         has_certificate: state.has_certificate,
         node_ready: state.node_ready,
     };
-    addons::next(&desired(&scope.cluster.spec, state.version), &observed)
+    let action = addons::next(&desired(&scope.cluster.spec, state.version), &observed)?;
+    let is_oversized =
+        |name: &str| addons::oversized(&scope.cluster.spec).iter().any(|(found, _)| *found == name);
+    (!matches!(&action, AddonAction::Install(name) if is_oversized(name))).then_some(action)
 }
 
 /// Returns the chart and the values of an add-on or of the pod network.
@@ -125,8 +128,11 @@ fn find_addon(scope: &ClusterScope, name: &str) -> Option<Addon> {
     }
     let address = api_server_address(&metadata::name(&scope.cluster), scope.stored.as_ref())?;
     let endpoint = ClusterPlan::endpoint(address);
-    let addresses =
-        ClusterAddresses { pod_cidr: &spec.network.pod_cidr, api_server: (&endpoint.host, endpoint.port) };
+    let addresses = ClusterAddresses {
+        pod_cidr: &spec.network.pod_cidr,
+        api_server: (&endpoint.host, endpoint.port),
+        gateway: ipam::gateway(&scope.allocations()?.node_cidr)?,
+    };
     pod_network::addon(&spec.cni, addresses).filter(|network| network.name == name)
 }
 

@@ -116,7 +116,7 @@ fn member(machine: &DevMachine) -> Member {
         state: match Outage::of(&machine.spec) {
             _ if machine::is_lost(machine) => MachineState::Lost,
             Some(outage) => MachineState::Down(outage),
-            None if machine::is_ready(machine) => MachineState::Ready,
+            None if machine::is_working(machine) => MachineState::Ready,
             None => MachineState::NotReady,
         },
         status: None,

@@ -161,13 +161,19 @@ async fn ensure_network(scope: &ClusterScope, ctx: &ControllerContext) -> Result
     };
     let (namespace, name) = (metadata::namespace(&scope.cluster), metadata::name(&scope.cluster));
     let node_cidr = &stored.allocations.node_cidr;
-    let ingress = ipam::ingress_address(node_cidr)
-        .map(|address| WildcardDomain { name: names::ingress_domain(&namespace, &name), address });
+    let ingress = ipam::ingress_address(node_cidr).map(|address| WildcardDomain {
+        name: names::ingress_domain(&namespace, &name),
+        address,
+        is_exact: false,
+    });
     // An address needs no DNS record.
     let api_server_name =
         scope.cluster.spec.control_plane_endpoint.clone().filter(|host| host.parse::<IpAddr>().is_err());
-    let api_server =
-        api_server_name.map(|name| WildcardDomain { name, address: ipam::api_server_address(node_cidr) });
+    let api_server = api_server_name.map(|name| WildcardDomain {
+        name,
+        address: ipam::api_server_address(node_cidr),
+        is_exact: true,
+    });
     let spec = NetworkSpec {
         name: scope.network(),
         bridge: stored.allocations.bridge.clone(),
@@ -266,8 +272,7 @@ async fn create_control_plane(
 ) -> Result<(), ReconcileError> {
     let cluster = &scope.cluster;
     let name = names::control_plane(&metadata::name(cluster), index);
-    let files: Vec<_> = cluster.spec.files.iter().collect();
-    let contents = file_contents::read(&ctx.client, &metadata::namespace(cluster), &files).await?;
+    let contents = file_contents::read(cluster, None, ctx).await?.contents;
     let contents = contents.map_err(|missing| ReconcileError::step(StepKind::Render, missing))?;
     let mut labels = metadata::cluster_labels(cluster);
     labels.insert(names::ROLE_LABEL.to_owned(), names::role_label(MachineRole::ControlPlane).to_owned());

@@ -33,7 +33,7 @@ pub fn check(scope: &ClusterScope, clock: &dyn Clock) -> Verdict {
         let watched = SignedDuration::try_from(watched.unwrap_or_default()).unwrap_or(SignedDuration::MAX);
         CheckedMachine {
             control_plane: machine.spec.role == MachineRole::ControlPlane,
-            ready: machine::is_ready(machine),
+            ready: machine::is_working(machine),
             deleting: machine.metadata.deletion_timestamp.is_some(),
             lost: machine::is_lost(machine),
             protection: scope.protection(machine).map(|wait| wait.message),

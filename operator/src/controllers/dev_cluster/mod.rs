@@ -8,9 +8,11 @@ mod health_check;
 mod lost_allocations;
 mod observe;
 mod orphaned_nodes;
+mod pod_problems;
 mod scope;
 mod status;
 mod upgrades;
+mod validation;
 mod watches;
 
 use std::sync::Arc;
@@ -77,7 +79,7 @@ async fn reconcile(cached: &DevCluster, ctx: &ControllerContext) -> Result<Actio
             Err(error) => report_failure(&api, &cluster, None, effect.describe(), error, ctx).await,
         };
     }
-    let scope = match scope::load(cluster.clone(), ctx).await {
+    let scope = match Box::pin(scope::load(cluster.clone(), ctx)).await {
         Err(error) if error.is_newer_format() => {
             return report_failure(&api, &cluster, None, OBSERVATION, error, ctx).await;
         }
@@ -127,6 +129,10 @@ async fn reconcile_normal(
     let mut interval = requeue_after(&decision, cluster::Effect::completes_asynchronously, &*ctx.random);
     if addons::is_working(&addons) {
         interval = interval.min(ADDON_POLL_INTERVAL);
+    }
+    // No watch reports why pods are not Ready.
+    if !scope.pod_problems.is_empty() {
+        interval = interval.min(RETRY_INTERVAL);
     }
     match &observed.health {
         Verdict::Due(remaining) => interval = interval.min(remaining.unsigned_abs()),

@@ -3,22 +3,19 @@
 use std::collections::BTreeSet;
 
 use ipnet::Ipv4Net;
-use kube::ResourceExt;
 use kube::core::ObjectMeta;
-use seedbed_crds::conditions::Reason;
-use seedbed_crds::{DeletionPolicy, DevCluster, DevClusterSpec, DevMachine, HypervisorHost, LocalReference};
+use seedbed_crds::{DeletionPolicy, DevCluster, DevMachine};
 use seedbed_hypervisor::{HypervisorError, NetworkInfo, Reservation};
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::{
-    AllocationState, ClusterDeletion, ClusterObservation, ControlPlaneMachine, NetworkState, SpecError,
+    AllocationState, ClusterDeletion, ClusterObservation, ControlPlaneMachine, NetworkState,
 };
 use seedbed_planner::machine_template::Template;
-use seedbed_planner::{Observed, ipam, machine_template};
+use seedbed_planner::{Observed, machine_template};
 
 use super::addons::ObservedAddons;
 use super::scope::{self, ClusterScope};
-use super::{addons, etcd_recovery, health_check, lost_allocations, orphaned_nodes, upgrades};
-use crate::cache::ObjectCaches;
+use super::{addons, etcd_recovery, health_check, lost_allocations, orphaned_nodes, upgrades, validation};
 use crate::cluster_state::access::api_server_address;
 use crate::cluster_state::allocations::StoredAllocations;
 use crate::cluster_state::node_cidrs::HostCidrs;
@@ -26,11 +23,10 @@ use crate::cluster_state::{allocations, node_cidrs, secrets};
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::reconcile::{ControllerContext, file_contents};
-use crate::render::ClusterPlan;
 use crate::resources::cluster::is_initialized;
 use crate::resources::deletion::{blocked_by_finalizers, blocked_machine};
+use crate::resources::machine;
 use crate::resources::upgrade::updates_addons;
-use crate::resources::{machine, release, timing_profile};
 
 /// Observes a cluster that is not being deleted.
 pub async fn observe(
@@ -42,8 +38,7 @@ pub async fn observe(
     let stored = scope.stored.as_ref();
     let initialized = is_initialized(&scope.cluster, scope.allocations());
     let api_server = api_server_address(&name, scope.stored.as_ref());
-    let files: Vec<_> = scope.cluster.spec.files.iter().collect();
-    let contents = file_contents::read(&ctx.client, &metadata::namespace(&scope.cluster), &files).await?;
+    let files = file_contents::read(&scope.cluster, None, ctx).await?;
     let control_planes = scope.control_planes();
     // The keys are created after their machines.
     let pki = !control_planes.is_empty() && ctx.cluster_state.pki(&scope.cluster).await?.is_some();
@@ -52,7 +47,7 @@ pub async fn observe(
     } else {
         machines_with_keys(&scope.cluster, ctx).await?
     };
-    let is_up_to_date = |machine: &DevMachine| match &contents {
+    let is_up_to_date = |machine: &DevMachine| match &files.contents {
         Ok(contents) if initialized => {
             Template { cluster: &scope.cluster.spec, pool: None, contents }.matches(machine)
         }
@@ -68,7 +63,7 @@ pub async fn observe(
     let found_network = network_info.as_ref().ok().and_then(Option::as_ref);
     Ok(ClusterObservation {
         paused: scope.cluster.spec.paused,
-        spec: validate(scope, contents.as_ref().err(), ctx).await?,
+        spec: validation::validate(scope, &files, ctx).await?,
         host: match &scope.host {
             None => Observed::Unknown("the HypervisorHost does not exist".to_owned()),
             Some((_, hypervisor)) => Observed::from(hypervisor.host().await).map(drop),
@@ -127,7 +122,7 @@ pub fn control_plane_machine(scope: &ClusterScope, machine: &DevMachine) -> Cont
         deleting: machine.metadata.deletion_timestamp.is_some(),
         kubeadm_started: machine::bootstrap(machine).is_some(),
         bootstrapped: machine::is_bootstrapped(machine),
-        ready: machine::is_ready(machine),
+        ready: machine::is_working(machine),
         protection: scope.protection(machine),
     }
 }
@@ -220,133 +215,6 @@ fn network(
             )),
             None => NetworkState::Foreign("it has no Seedbed metadata".to_owned()),
         },
-    })
-}
-
-/// Validates what the schema of the CRD cannot check. `missing_content` is a message about a missing Secret.
-async fn validate(
-    scope: &ClusterScope,
-    missing_content: Option<&String>,
-    ctx: &ControllerContext,
-) -> Result<Result<(), SpecError>, ReconcileError> {
-    let spec = &scope.cluster.spec;
-    let problem = |reason, message: String| Ok(Err(SpecError { reason, message }));
-    let Some((host, _)) = &scope.host else {
-        let message = format!(
-            "spec.hostRef: no HypervisorHost named {} exists: create it, or reference an existing one",
-            spec.host_ref.name
-        );
-        return problem(Reason::HostNotFound, message);
-    };
-    if host.spec.simulated.is_some() && spec.control_plane.replicas > 1 {
-        let message = format!(
-            "spec.controlPlane.replicas: found {}, expected 1 on simulated host {}, which has no etcd",
-            spec.control_plane.replicas,
-            host.name_any()
-        );
-        return problem(Reason::InvalidSpec, message);
-    }
-    if let Some((reason, message)) = validate_release(spec, &ctx.caches) {
-        return problem(reason, message);
-    }
-    let validation =
-        ClusterPlan::new(&scope.cluster, timing_profile::for_cluster(&scope.cluster, host), &host.spec)
-            .and_then(|plan| plan.check().map(|()| plan));
-    let plan = match validation {
-        Ok(plan) => plan,
-        Err(error) => return problem(error.reason(), error.to_string()),
-    };
-    if let Some((reason, message)) = validate_cidrs(scope, host, &plan, ctx).await? {
-        return problem(reason, message);
-    }
-    match missing_content {
-        Some(message) => problem(Reason::SecretNotFound, message.clone()),
-        None => Ok(Ok(())),
-    }
-}
-
-/// Returns the problem if no release has the cluster's version, or if the cluster cannot use its `releaseRef`.
-fn validate_release(spec: &DevClusterSpec, caches: &ObjectCaches) -> Option<(Reason, String)> {
-    let version = &spec.version;
-    if let Some(LocalReference { name }) = &spec.release_ref {
-        let Some(release) = caches.release(name) else {
-            let message = format!(
-                "spec.releaseRef: no KubernetesRelease named {name} exists: create it, reference an existing one, or remove the field to use any release of {version}"
-            );
-            return Some((Reason::ReleaseNotFound, message));
-        };
-        let mismatch = release::mismatch(&release, version)?;
-        let message = format!(
-            "spec.releaseRef: KubernetesRelease {name} {mismatch}: reference a matching one, or remove the field to use any release of {version}"
-        );
-        return Some((Reason::InvalidSpec, message));
-    }
-    let known = caches.release_versions();
-    if known.contains(version) {
-        return None;
-    }
-    let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-    let message = format!(
-        "spec.version: no KubernetesRelease has version {version}, found: {known}; create it, or choose one of these"
-    );
-    Some((Reason::ReleaseNotFound, message))
-}
-
-/// Returns the problem if the CIDRs overlap those of the host, or if the host has none left. An unreachable
-/// host is not a problem.
-async fn validate_cidrs(
-    scope: &ClusterScope,
-    host: &HypervisorHost,
-    plan: &ClusterPlan,
-    ctx: &ControllerContext,
-) -> Result<Option<(Reason, String)>, ReconcileError> {
-    let network = &scope.cluster.spec.network;
-    let parse = |text: &str| text.parse::<Ipv4Net>().ok();
-    let Some(pool) = parse(&host.spec.node_address_range) else {
-        return Ok(None);
-    };
-    let requested = network.node_cidr.as_deref().and_then(parse);
-    if requested.is_none() {
-        for (field, cidr) in [("podCIDR", Some(plan.pod_cidr)), ("serviceCIDR", parse(&network.service_cidr))]
-        {
-            if let Some(cidr) = cidr.filter(|cidr| ipam::overlaps(cidr, &pool)) {
-                let message = format!(
-                    "spec.network.{field} {cidr} overlaps nodeAddressRange {pool} of the host, which contains the addresses of machines: choose another CIDR, or set spec.network.nodeCIDR"
-                );
-                return Ok(Some((Reason::CIDRInUse, message)));
-            }
-        }
-    }
-    let allocated = scope.stored.as_ref().map(|s| s.allocations.node_cidr);
-    if allocated.is_some_and(|allocated| requested.is_none_or(|requested| requested == allocated)) {
-        return Ok(None);
-    }
-    let is_simulated = host.spec.simulated.is_some();
-    if let Some(requested) = requested.filter(|cidr| cidr.network().is_loopback() != is_simulated) {
-        let expected = if is_simulated { "within" } else { "outside of" };
-        let message = format!(
-            "spec.network.nodeCIDR: found {requested}, expected a range {expected} 127.0.0.0/8 for the machines of host {}: choose another CIDR, or omit nodeCIDR to get a free one",
-            host.name_any()
-        );
-        return Ok(Some((Reason::InvalidSpec, message)));
-    }
-    let mut host_cidrs = ctx.cluster_state.node_cidrs.lock(&host.name_any()).await;
-    let used = match used_cidrs(scope, &mut host_cidrs, ctx).await {
-        Ok(used) => used,
-        Err(ReconcileError::Host(_)) => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    let name = host.name_any();
-    Ok(match requested {
-        Some(requested) => used.iter().find(|used| ipam::overlaps(used, &requested)).map(|used| {
-            let message = format!("spec.network.nodeCIDR {requested} overlaps {used}, which is in use on host {name}: choose another CIDR, or omit nodeCIDR to get a free one");
-            (Reason::CIDRInUse, message)
-        }),
-        None if ipam::next_free_subnet(&pool, &used).is_none() => {
-            let message = format!("no /{} is free in nodeAddressRange {pool} of HypervisorHost {name}: delete clusters, or set a larger nodeAddressRange", ipam::NODE_PREFIX_LEN);
-            Some((Reason::AddressesExhausted, message))
-        }
-        None => None,
     })
 }
 

@@ -11,6 +11,7 @@ use seedbed_planner::local_volumes::LocalVolumes;
 use seedbed_planner::{Observed, names};
 
 use super::addons;
+use super::pod_problems::PodProblems;
 use crate::child::{CachedState, ChildCluster};
 use crate::cluster_state::allocations::StoredAllocations;
 use crate::error::ReconcileError;
@@ -44,6 +45,8 @@ pub struct ClusterScope {
     pub view: CachedState,
     /// Whether the watches of its own API have reported their first state. True for a cluster without an API.
     pub child_has_synced: bool,
+    /// Why the pods of CoreDNS and of add-ons are not Ready.
+    pub pod_problems: PodProblems,
 }
 
 impl ClusterScope {
@@ -95,7 +98,7 @@ impl ClusterScope {
     fn needs_volumes(&self) -> bool {
         let is_checked = self.cluster.spec.machine_health_check.is_some();
         let may_be_replaced = |m: &DevMachine| {
-            machine::is_lost(m) || is_checked && machine::is_node(m) && !machine::is_ready(m)
+            machine::is_lost(m) || is_checked && machine::is_node(m) && !machine::is_working(m)
         };
         let recovery = self.allocations().and_then(|allocations| allocations.recovery.as_ref());
         let is_fenced =
@@ -144,7 +147,14 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
         Err(error) => (None, CachedState::unknown(&error.to_string())),
     };
     let child_has_synced = child.as_ref().is_none_or(|child| child.has_synced());
+    let pod_problems = match &child {
+        Some(child) if cluster.metadata.deletion_timestamp.is_none() => {
+            PodProblems::read(&cluster, &view, &**child).await
+        }
+        _ => PodProblems::default(),
+    };
     let mut scope = ClusterScope {
+        pod_problems,
         pools: ctx.caches.pools_of_cluster(&cluster),
         volumes: local_volumes::not_read(),
         cluster,

@@ -17,6 +17,7 @@ use seedbed_planner::upgrade::version_target::VersionDecision;
 use seedbed_planner::{Observed, ipam, names, pod_network};
 
 use super::addons::{self, ObservedAddons};
+use super::pod_problems::COREDNS;
 use super::scope::ClusterScope;
 use crate::child::nodes;
 use crate::cluster_state::access::api_server_address;
@@ -236,7 +237,10 @@ fn phase(summary: &ReadySummary, initialized: bool) -> &'static str {
 
 fn spec(observed: &ClusterObservation) -> ConditionUpdate {
     match &observed.spec {
-        Ok(()) => ConditionUpdate::new(condition::SPEC_VALID, true, Reason::AsExpected, ""),
+        Ok(warnings) => {
+            let reason = if warnings.is_empty() { Reason::AsExpected } else { Reason::UnsupportedSetting };
+            ConditionUpdate::new(condition::SPEC_VALID, true, reason, warnings.join("; "))
+        }
         Err(problem) => {
             ConditionUpdate::new(condition::SPEC_VALID, false, problem.reason, problem.message.clone())
         }
@@ -345,7 +349,11 @@ fn control_plane(scope: &ClusterScope, observed: &ClusterObservation, initialize
         return from_machine(type_, machine);
     }
     if let Observed::Unknown(why) = &scope.view.nodes {
-        return ConditionUpdate::new(type_, Status::Unknown, Reason::ChildClusterUnreachable, why.clone());
+        let cause = machines
+            .iter()
+            .find_map(|m| Some(format!("; machine {}: {}", m.name_any(), machine::component_error(m)?)));
+        let message = format!("{why}{}", cause.unwrap_or_default());
+        return ConditionUpdate::new(type_, Status::Unknown, Reason::ChildClusterUnreachable, message);
     }
     let desired = scope.cluster.spec.control_plane.replicas;
     match machines.iter().find(|machine| !machine::is_ready(machine)) {
@@ -465,7 +473,7 @@ fn dns(scope: &ClusterScope, initialized: bool) -> ConditionUpdate {
                 status.available_replicas.unwrap_or(0)
             );
             let reason = if available { Reason::DNSAvailable } else { Reason::DNSUnavailable };
-            ConditionUpdate::new(type_, available, reason, message)
+            ConditionUpdate::new(type_, available, reason, scope.pod_problems.explain(COREDNS, message))
         }
     }
 }
@@ -565,7 +573,12 @@ fn network_policy(scope: &ClusterScope, addons: &ObservedAddons) -> ConditionUpd
         }
         Some(false) => match scope.view.network_policies.known() {
             Some(policies) if !policies.is_empty() => {
-                let names: Vec<_> = policies.iter().map(|p| format!("{}/{}", p.namespace, p.name)).collect();
+                let first = policies.iter().take(NAMED_WORKLOADS);
+                let mut names: Vec<_> = first.map(|p| format!("{}/{}", p.namespace, p.name)).collect();
+                names.extend(
+                    (policies.len() > names.len())
+                        .then(|| format!("and {} more", policies.len() - names.len())),
+                );
                 let message = format!(
                     "NetworkPolicy {} in the cluster has no effect: {plugin} needs the add-on {POLICY_ADDON} to enforce policies",
                     names.join(", ")
@@ -582,7 +595,7 @@ fn network_policy(scope: &ClusterScope, addons: &ObservedAddons) -> ConditionUpd
     }
 }
 
-/// The number of objects that the message of `WorkloadsSupported` names.
+/// The number of objects that a message names.
 const NAMED_WORKLOADS: usize = 3;
 
 /// Returns the condition, unless the cluster was never checked.
@@ -631,6 +644,7 @@ mod tests {
         }))
         .unwrap();
         ClusterScope {
+            pod_problems: super::super::pod_problems::PodProblems::default(),
             cluster: new_cluster(),
             host: Some((new_host(), hypervisor)),
             stored: None,
@@ -653,7 +667,7 @@ mod tests {
     fn complete() -> ClusterObservation {
         ClusterObservation {
             paused: false,
-            spec: Ok(()),
+            spec: Ok(Vec::new()),
             host: Observed::Known(()),
             allocations: AllocationState::Stored,
             cidr_conflict: false,

@@ -147,6 +147,11 @@ pub async fn execute(
                 child.apply_node_settings(&scope.name(), &scope.node_settings()).await?;
             }
         }
+        Effect::ApproveServingCertificate => {
+            if let (Some(child), Some(request)) = (&scope.child, &details.serving_request) {
+                child.approve(request).await?;
+            }
+        }
         Effect::CordonForResize => {
             if let Some(child) = &scope.child {
                 child.cordon_for(&scope.name(), resize::OPERATION).await?;
@@ -355,8 +360,7 @@ async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), 
     let keys = ctx.cluster_state.reload_pki(&scope.cluster).await?.ok_or_else(|| join::no_keys(scope))?;
     let token = join::derive_join_token(scope, &keys)?;
     let plan = plan(scope)?;
-    let used: Vec<_> = scope.files().collect();
-    let contents = file_contents::read(&ctx.client, &scope.owner.namespace, &used).await?;
+    let contents = file_contents::read(&scope.cluster, scope.pool.as_ref(), ctx).await?.contents;
     let contents = contents.map_err(|missing| ReconcileError::step(StepKind::Render, missing))?;
     if scope.joins() {
         join::ensure_join_token(scope, &token, ctx).await?;

@@ -1,6 +1,7 @@
 //! `DevMachine`: one machine, from its creation to a Ready node, and its deletion.
 
 mod capacity;
+mod diagnosis;
 mod etcd;
 mod execute;
 mod join;
@@ -34,6 +35,9 @@ use crate::resources::cluster::is_initialized;
 use crate::resources::machine::is_bootstrapped;
 use crate::runtime::effect;
 use scope::MachineScope;
+
+/// Interval at which a kubelet's requests for a serving certificate are read.
+const SERVING_REQUEST_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Runs the controller until `shutdown` is ready.
 pub async fn run(
@@ -111,6 +115,10 @@ async fn reconcile(cached: &DevMachine, ctx: &ControllerContext) -> Result<Actio
     }
     let mut status = status::build(&scope, &details, &decision, outcome, now);
     let mut interval = requeue_after(&decision, machine::Effect::completes_asynchronously, &*ctx.random);
+    // No watch reports the requests of kubelets.
+    if scope.requests_serving_certificate() {
+        interval = interval.min(SERVING_REQUEST_INTERVAL);
+    }
     // A reconcile executes one effect, and the machine's own come first.
     if !is_deleting && error.is_none() && !matches!(decision, Decision::Run(_)) {
         match settings::reconcile(&scope, &details, &mut status, ctx).await {

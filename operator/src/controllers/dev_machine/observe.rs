@@ -13,8 +13,8 @@ use seedbed_planner::machine::{
 use seedbed_planner::{Observed, names};
 
 use super::scope::MachineScope;
-use super::{capacity, etcd, join, resize};
-use crate::child::nodes;
+use super::{capacity, diagnosis, etcd, join, resize};
+use crate::child::{ServingRequest, nodes};
 use crate::hosts::guest_jobs::{JobProgress, job_progress};
 use crate::hosts::releases;
 use crate::kube_ext::metadata;
@@ -59,6 +59,10 @@ pub struct StatusDetails {
     pub resizing: bool,
     /// The progress of a drain.
     pub drain: Option<Drain>,
+    /// The last error of the kubelet or of a static pod that keeps ending.
+    pub component_error: Option<String>,
+    /// The kubelet's request that the operator can approve.
+    pub serving_request: Option<ServingRequest>,
 }
 
 async fn domain(scope: &MachineScope, details: &mut StatusDetails) -> Observed<Option<Domain>> {
@@ -143,6 +147,7 @@ fn node_view(
         let view = found.as_ref().map(|n| NodeView {
             ready: nodes::is_ready(n),
             message: nodes::not_ready_message(n),
+            pressure: nodes::pressure(n),
             settings_applied: settings.matches(n),
             cordoned: nodes::is_cordoned(n),
             cordoned_for_resize: resize::has_cordoned(n),
@@ -218,6 +223,7 @@ pub async fn observe(
         node_missing: false,
         had_node: status.node.is_some(),
         node: Observed::Unknown(not_observed()),
+        serving_request: false,
     };
     if let Some(domain) = &details.domain {
         observed.resize = resize::observe(scope, domain, now, ctx).await;
@@ -301,11 +307,19 @@ async fn observe_running(
                 observed.node_missing = observed.node == Observed::Known(None);
                 details.job_log = observed.node_missing.then(|| NODE_MISSING.to_owned());
             }
+            if !matches!(observed.node, Observed::Known(Some(NodeView { ready: true, .. }))) {
+                details.component_error = diagnosis::component_error(scope, now, ctx).await;
+            }
+            if matches!(observed.node, Observed::Known(Some(_))) {
+                details.serving_request = serving_request(scope).await;
+                observed.serving_request = details.serving_request.is_some();
+            }
         }
         Some(BootstrapAttempt { phase: BootstrapPhase::Started, number }) => {
             observed.job = job(scope, *number, details).await;
             if observed.job == Observed::Known(Job::Running) {
                 observed.join_token_missing = join::is_token_missing(scope, ctx).await;
+                details.component_error = diagnosis::component_error(scope, now, ctx).await;
             }
         }
         Some(BootstrapAttempt { phase: BootstrapPhase::Other(_), .. }) => {}
@@ -335,6 +349,13 @@ async fn observe_running(
             }
         }
     }
+}
+
+/// Returns none after an error too: the next reconcile asks again, and nothing else depends on the answer.
+async fn serving_request(scope: &MachineScope) -> Option<ServingRequest> {
+    let child = scope.child.as_ref().filter(|_| scope.requests_serving_certificate())?;
+    let found = child.serving_request(&scope.name(), scope.allocation()?.ip).await;
+    found.inspect_err(|error| tracing::warn!(%error, "failed to read the kubelet's requests")).ok()?
 }
 
 /// Observes the progress of the control plane that a worker joins.

@@ -9,6 +9,7 @@ use seedbed_crds::{
 };
 use seedbed_guest_agent::Guest;
 use seedbed_hypervisor::{Hypervisor, Owner};
+use seedbed_kubeadm::config;
 use seedbed_mutations::mutation;
 use seedbed_planner::allocation::{Allocations, MachineAllocation};
 use seedbed_planner::names;
@@ -100,6 +101,14 @@ impl MachineScope {
     /// Returns the files of its cluster and its pool.
     pub fn files(&self) -> impl Iterator<Item = &NodeFile> {
         self.cluster.spec.files.iter().chain(self.pool.iter().flat_map(|pool| &pool.spec.files))
+    }
+
+    /// Returns true if its kubelet may ask the cluster for its serving certificate.
+    pub fn requests_serving_certificate(&self) -> bool {
+        let of_pool = self.pool.iter().flat_map(|pool| &pool.spec.kubeadm);
+        config::requests_serving_certificate(
+            self.cluster.spec.kubeadm.iter().chain(of_pool).flat_map(|k| &k.patches),
+        )
     }
 
     /// Returns when the drain of its node started, and when it ends at the latest. Without a start time, the time of the

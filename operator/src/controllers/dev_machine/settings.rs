@@ -1,4 +1,4 @@
-//! Gives a running machine the cluster's SSH keys and settings of containerd.
+//! Gives a running machine the cluster's SSH keys and settings of containerd, and the images of its host.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,10 +8,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use seedbed_crds::{DevMachineStatus, MachineRole, SettingsStatus};
 use seedbed_hypervisor::PowerState;
-use seedbed_kubeadm::node_settings;
+use seedbed_kubeadm::job::JobFiles;
+use seedbed_kubeadm::{node_images, node_settings};
 use seedbed_planner::decision::RequeueHint;
+use seedbed_planner::machine::Outage;
 use seedbed_planner::machine::settings::{Decision, Effect, Settings, decide};
-use seedbed_planner::machine_template::{Template, annotation, has_settings, settings_hash};
+use seedbed_planner::machine_template::{
+    Template, annotation, has_images, has_settings, images_hash, settings_hash,
+};
 use seedbed_planner::{Observed, names};
 use serde_json::json;
 
@@ -35,6 +39,22 @@ pub enum Next {
     Reload,
 }
 
+/// What a job changes. Each has its own job, so that a large image does not delay an SSH key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    Settings,
+    Images,
+}
+
+impl Subject {
+    fn hash(self, scope: &MachineScope) -> String {
+        match self {
+            Self::Settings => settings_hash(&scope.cluster.spec),
+            Self::Images => images_hash(&scope.host.spec.images),
+        }
+    }
+}
+
 /// What the effects need of the observation.
 #[derive(Default)]
 struct Details {
@@ -53,27 +73,36 @@ pub async fn reconcile(
     if scope.cluster.spec.paused || scope.machine.spec.role == MachineRole::Worker && scope.pool.is_none() {
         return Ok(Next::After(Duration::MAX));
     }
-    let mut details = Details::default();
-    let decision = decide(&observe(scope, machine_details, &mut details, ctx).await?);
-    let execute = |effect| execute(effect, scope, details, &mut status.settings, ctx);
-    match execute_decision(decision, &scope.machine, ctx, execute).await {
-        (_, (), Some(error)) => Err(error),
-        (Decision::Run(Effect::RecordTemplate), (), None) => Ok(Next::Reload),
-        (Decision::Done, (), None) => Ok(Next::After(Duration::MAX)),
-        (decision, (), None) => Ok(Next::After(requeue_after(&decision, |_| false, &*ctx.random))),
+    let mut interval = Duration::MAX;
+    for (subject, update) in
+        [(Subject::Settings, &mut status.settings), (Subject::Images, &mut status.images)]
+    {
+        let mut details = Details::default();
+        let decision = decide(&observe(subject, scope, machine_details, &mut details, ctx).await?);
+        let execute = |effect| execute(effect, subject, scope, details, update, ctx);
+        match execute_decision(decision, &scope.machine, ctx, execute).await {
+            (_, (), Some(error)) => return Err(error),
+            (Decision::Run(Effect::RecordTemplate), (), None) => return Ok(Next::Reload),
+            (Decision::Run(_), (), None) => return Ok(Next::After(Duration::ZERO)),
+            (Decision::Done, (), None) => {}
+            (decision, (), None) => {
+                interval = interval.min(requeue_after(&decision, |_| false, &*ctx.random));
+            }
+        }
     }
+    Ok(Next::After(interval))
 }
 
 async fn observe(
+    subject: Subject,
     scope: &MachineScope,
     machine_details: &StatusDetails,
     details: &mut Details,
     ctx: &ControllerContext,
 ) -> Result<Settings, ReconcileError> {
     let (machine, cluster) = (&scope.machine, &scope.cluster);
-    if annotation(machine, names::TEMPLATE_ANNOTATION).is_none() {
-        let files: Vec<_> = scope.files().collect();
-        let contents = file_contents::read(&ctx.client, &scope.owner.namespace, &files).await?;
+    if subject == Subject::Settings && annotation(machine, names::TEMPLATE_ANNOTATION).is_none() {
+        let contents = file_contents::read(cluster, scope.pool.as_ref(), ctx).await?.contents;
         let pool = scope.pool.as_ref().map(|pool| &pool.spec);
         details.annotations = contents.ok().and_then(|contents| {
             Template { cluster: &cluster.spec, pool, contents: &contents }.recognize(&machine.spec)
@@ -82,21 +111,29 @@ async fn observe(
             return Ok(Settings::Unrecorded);
         }
     }
-    let update = machine.status.as_ref().and_then(|status| status.settings.as_ref());
+    let status = machine.status.as_ref();
+    let (update, is_current) = match subject {
+        Subject::Settings => (status.and_then(|s| s.settings.as_ref()), has_settings(machine, cluster)),
+        Subject::Images => {
+            (status.and_then(|s| s.images.as_ref()), has_images(machine, &scope.host.spec.images))
+        }
+    };
     let Some((update, token)) = update.and_then(|update| Some((update, update.token.as_ref()?))) else {
-        return Ok(if has_settings(machine, cluster) { Settings::Current } else { Settings::Changed });
+        return Ok(if is_current { Settings::Current } else { Settings::Changed });
     };
     let domain = machine_details.domain.as_ref();
     // libvirtd 11.3 can crash if a container machine ends while a command is written to its agent.
     let is_stopping = machine.status.as_ref().is_some_and(|status| status.shutdown_started_at.is_some());
     if is_stopping
         || !machine::is_node(machine)
+        || subject == Subject::Images && Outage::of(&machine.spec).is_some()
         || domain.is_none_or(|domain| domain.power != PowerState::Running)
     {
         // The machine's own steps trigger the next reconcile.
         return Ok(Settings::Postponed(RequeueHint::Resync));
     }
-    if ctx.caches.active_upgrade(cluster).is_some() {
+    // Pulling an image restarts nothing, and an upgrade can wait for its approval for days.
+    if subject == Subject::Settings && ctx.caches.active_upgrade(cluster).is_some() {
         return Ok(Settings::Postponed(RequeueHint::Later));
     }
     let job = Observed::from(job_progress(&scope.guest, token).await).map(|progress| {
@@ -106,7 +143,7 @@ async fn observe(
     });
     Ok(Settings::Updating {
         job,
-        superseded: update.hash != settings_hash(&cluster.spec),
+        superseded: update.hash != subject.hash(scope),
         retry_due: update
             .failed_at
             .as_ref()
@@ -116,6 +153,7 @@ async fn observe(
 
 async fn execute(
     effect: Effect,
+    subject: Subject,
     scope: &MachineScope,
     details: Details,
     update: &mut Option<SettingsStatus>,
@@ -127,9 +165,10 @@ async fn execute(
         }
         (Effect::PersistSettings, before) => {
             // A guest runs each token once, and the same settings can come back. No version of the machine does.
-            let step = format!("settings-{}", scope.machine.resource_version().unwrap_or_default());
+            let prefix = if subject == Subject::Images { "images" } else { "settings" };
+            let step = format!("{prefix}-{}", scope.machine.resource_version().unwrap_or_default());
             *update = Some(SettingsStatus {
-                hash: settings_hash(&scope.cluster.spec),
+                hash: subject.hash(scope),
                 token: Some(names::job_token(
                     &scope.owner.cluster_uid,
                     &metadata::uid(&scope.machine),
@@ -141,7 +180,11 @@ async fn execute(
             });
         }
         (Effect::StartSettingsJob, Some(SettingsStatus { token: Some(token), .. })) => {
-            start_job(scope, token).await?;
+            let files = match subject {
+                Subject::Settings => settings_job(scope, token)?,
+                Subject::Images => node_images::render(token, &scope.host.spec.images),
+            };
+            scope.guest.start(&guest_jobs::job(token.clone(), files)).await?;
         }
         (Effect::RecordSettingsSuccess, Some(update)) => (update.token, update.message) = (None, None),
         (Effect::RecordSettingsFailure, Some(update)) => {
@@ -152,7 +195,7 @@ async fn execute(
     Ok(())
 }
 
-async fn start_job(scope: &MachineScope, token: &str) -> Result<(), ReconcileError> {
+fn settings_job(scope: &MachineScope, token: &str) -> Result<JobFiles, ReconcileError> {
     let spec = &scope.cluster.spec;
     let Some(allocations) = scope.allocations() else {
         return Err(ReconcileError::step(StepKind::Allocations, scope.no_child_because.clone()));
@@ -160,8 +203,6 @@ async fn start_job(scope: &MachineScope, token: &str) -> Result<(), ReconcileErr
     let containerd = scope.plan.containerd(spec.containerd.as_ref(), allocations.node_cidr);
     let keys = spec.ssh.clone().unwrap_or_default().authorized_keys;
     let paths: Vec<_> = scope.files().map(|file| file.path.as_str()).collect();
-    let files = node_settings::render(token, &keys, &containerd, &paths)
-        .map_err(|error| ReconcileError::step(StepKind::Render, error))?;
-    scope.guest.start(&guest_jobs::job(token.to_owned(), files)).await?;
-    Ok(())
+    node_settings::render(token, &keys, &containerd, &paths)
+        .map_err(|error| ReconcileError::step(StepKind::Render, error))
 }

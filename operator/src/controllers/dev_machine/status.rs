@@ -20,6 +20,7 @@ use super::resize;
 use super::scope::MachineScope;
 use crate::child::nodes;
 use crate::error::ReconcileError;
+use crate::resources::machine;
 
 /// Returns the status after a reconcile.
 pub fn build(
@@ -37,6 +38,14 @@ pub fn build(
         (Decision::Run(effect), Some(blocked)) => {
             ReadySummary::Progressing(Reason::DrainBlocked, format!("{}: {blocked}", effect.describe()))
         }
+        // A rotation of the certificate is routine.
+        (Decision::Run(Effect::ApproveServingCertificate), _) if machine::is_ready(&scope.machine) => {
+            ReadySummary::Ready
+        }
+        (Decision::Wait(wait), _) if let Some(error) = &details.component_error => waiting(
+            &Wait { message: format!("{}; {error}", wait.message), ..wait.clone() },
+            bootstrap.as_ref(),
+        ),
         _ => summary(decision, bootstrap.as_ref(), is_deleting),
     };
     let mut updates = summary.conditions();
@@ -66,6 +75,8 @@ pub fn build(
         power_state: Some(power(details)),
         size: details.domain.as_ref().map(resize::size_of).or(old.size.filter(|_| !details.host_responded)),
         settings: old.settings,
+        images: old.images,
+        component_error: details.component_error.clone(),
         addresses: addresses(scope),
         mac_address: scope.allocation().map(|a| a.mac.clone()).or(old.mac_address.filter(|_| !is_deleting)),
         domain_name: Some(scope.domain_name()),
@@ -129,7 +140,9 @@ fn waiting(wait: &Wait, bootstrap: Option<&BootstrapStatus>) -> ReadySummary {
         ReadySummary::Stalled(wait.reason, message)
     } else if wait.unknown {
         ReadySummary::Unknown(wait.reason, message)
-    } else if Outage::is_reason(wait.reason) || is_bootstrapped && wait.reason == Reason::NodeNotReady {
+    } else if Outage::is_reason(wait.reason)
+        || is_bootstrapped && [Reason::NodeNotReady, Reason::NodeUnderPressure].contains(&wait.reason)
+    {
         ReadySummary::Degraded(wait.reason, message)
     } else {
         ReadySummary::Progressing(wait.reason, message)
@@ -146,6 +159,7 @@ fn stage(effect: Effect) -> (Reason, &'static str) {
         | Effect::RecordSuccess
         | Effect::RecordFailure => (Reason::Bootstrapping, "kubeadm is running"),
         Effect::ApplyNodeSettings => (Reason::NodeNotReady, "applying labels and pod CIDR to the node"),
+        Effect::ApproveServingCertificate => (Reason::NodeNotReady, effect.describe()),
         Effect::CordonForResize | Effect::Evict => {
             (Reason::Resizing, "draining the node to restart it with another size")
         }

@@ -25,7 +25,7 @@ pub fn controller(
     watches: &SharedWatches,
 ) -> Controller<DeserializeGuard<DevMachine>> {
     let (on_cluster, on_pool, on_child, on_host) = (ctx.clone(), ctx.clone(), ctx.clone(), ctx.clone());
-    let on_host_deletion = ctx.clone();
+    let (on_host_deletion, on_images) = (ctx.clone(), ctx.clone());
     watches
         .machines
         .controller()
@@ -50,6 +50,10 @@ pub fn controller(
             let machines = on_host_deletion.caches.machine_index.object_refs(&host_key(&host.name_any()));
             stagger(&on_host_deletion.clock, machines)
         }))
+        .reconcile_on(watches.hosts.map_changed_to(
+            |host| host.spec.images.clone(),
+            move |host| on_images.caches.machine_index.object_refs(&host_key(&host.name_any())),
+        ))
         .reconcile_on(ctx.hosts.triggers().flat_map_unordered(None, move |trigger| {
             let caches = &on_host.caches;
             let machines = match &trigger.domain {

@@ -24,6 +24,7 @@ use seedbed_planner::node_pool::{Effect, PoolPlan, Size};
 use crate::cache::SharedWatches;
 use crate::error::ReconcileError;
 use crate::kube_ext::client::MAX_REQUEST_LIFETIME;
+use crate::kube_ext::events::EventType;
 use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::describe;
 use crate::reconcile::decision::RETRY_INTERVAL;
@@ -149,8 +150,17 @@ impl Reconciler {
             Some(cluster) => version_skew::machines_with_version_skew(&pool, cluster, &machines, ctx).await?,
             None => BTreeSet::new(),
         };
-        let files = cluster.iter().flat_map(|c| &c.spec.files).chain(&pool.spec.files).collect::<Vec<_>>();
-        let contents = file_contents::read(&ctx.client, &namespace, &files).await?;
+        let contents = match &cluster {
+            Some(cluster) => {
+                let files = file_contents::read(cluster, Some(&pool), ctx).await?;
+                if let Some(warning) = &files.warning {
+                    let reason = Reason::UnsupportedSetting.as_str();
+                    ctx.events.publish(&pool, EventType::Warning, reason, "Reconcile", warning).await;
+                }
+                files.contents
+            }
+            None => Ok(FileContents::new()),
+        };
         let mut scope =
             PoolScope { pool, cluster, machines, contents, skewed, volumes: local_volumes::not_read() };
         let mut decision = self.decide(&scope);

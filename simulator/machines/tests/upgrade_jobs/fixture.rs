@@ -222,6 +222,7 @@ impl Fixture {
             to: TO.to_owned(),
             emulated,
             replaces_kubelet: true,
+            has_emulated_processors: false,
             stop: stop.iter().map(|token| (*token).to_owned()).collect(),
             configuration,
         })

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use seedbed_hypervisor::{Hypervisor, Reservation};
@@ -133,6 +134,13 @@ pub const OUTAGES: Scenario =
 /// Changes the size and the SSH keys of a worker that an earlier operator created. Its first job fails.
 pub const IN_PLACE: Scenario =
     Scenario { name: "in place", prepare: |_| {}, perform: |run| in_place(run).boxed_local() };
+
+/// A kubelet asks for a serving certificate.
+pub const SERVING_CERTIFICATE: Scenario = Scenario {
+    name: "serving certificate",
+    prepare: |_| {},
+    perform: |run| serving_certificate(run).boxed_local(),
+};
 
 /// Upgrades a cluster that has a pod on its worker and an upgrade check.
 pub const UPGRADE: Scenario =
@@ -415,6 +423,29 @@ async fn orphaned_resources(run: &mut ScenarioRun) {
     run.until("deleted", async |env| {
         let left = env.inventory().await;
         left.domains.is_empty() && left.networks.is_empty()
+    })
+    .await;
+}
+
+async fn serving_certificate(run: &mut ScenarioRun) {
+    let mut cluster = cluster("demo", "local", VERSION);
+    cluster["spec"]["kubeadm"] =
+        json!({"patches": [{"target": "KubeletConfiguration", "patch": "serverTLSBootstrap: true"}]});
+    run.env.create(cluster).unwrap();
+    run.env.create(pool("demo-w", "demo", 1)).unwrap();
+    until_ready(run, 2).await;
+    let mut params = rcgen::CertificateParams::new(["demo-w-0".to_owned()]).unwrap();
+    params.distinguished_name.push(rcgen::DnType::CommonName, "system:node:demo-w-0");
+    let pem = params.serialize_request(&rcgen::KeyPair::generate().unwrap()).unwrap().pem().unwrap();
+    let request = json!({"metadata": {"name": "csr-1"}, "spec": {
+        "username": "system:node:demo-w-0",
+        "signerName": "kubernetes.io/kubelet-serving",
+        "request": BASE64_STANDARD.encode(pem),
+    }});
+    create_in_child(&run.env, "certificatesigningrequests", "", request);
+    run.until("approved", async |env| {
+        let requests = list_in_child(env, "certificatesigningrequests");
+        requests.iter().any(|request| request["status"]["conditions"][0]["type"] == "Approved")
     })
     .await;
 }

@@ -21,6 +21,7 @@ pub(super) fn spec(fixture: &Fixture) -> NetworkSpec {
         cidr: fixture.cidr,
         dns_domain: format!("{}.seedbed", fixture.prefix),
         wildcard_domains: vec![WildcardDomain {
+            is_exact: false,
             name: format!("{}.seedbed.test", fixture.prefix),
             address: reservation(fixture, 20).ip,
         }],

@@ -72,7 +72,12 @@ impl Session {
         self.remove_volume(pool, name)?;
         let xml = render_volume(name, copy.capacity_bytes, copy.format, None)
             .map_err(|error| self.xml_error(&error))?;
-        StorageVol::create_xml_from(pool, &xml, source, 0).map_err(|error| self.map_error(&error))?;
+        let map_error = |error| self.map_error(&error);
+        let volume = StorageVol::create_xml_from(pool, &xml, source, 0).map_err(map_error)?;
+        // `qemu-img` gives the copy the size of its source.
+        if volume.info().map_err(map_error)?.capacity < copy.capacity_bytes {
+            volume.resize(copy.capacity_bytes, 0).map_err(map_error)?;
+        }
         self.remove_volume(pool, &marker)
     }
 

@@ -9,18 +9,20 @@
 //! Nodes join with file-based discovery, which keeps the token out of command lines. Unlike token-based discovery, it
 //! also does not wait until the `cluster-info` `ConfigMap` is signed.
 
+mod conflicts;
 mod documents;
 mod init;
 mod input;
 mod join;
 mod static_pod_patches;
 
+pub use conflicts::Conflict;
 pub use init::render_init;
 pub use input::{ClusterInput, Endpoint, InitInput, JoinInput, NodeInput};
 pub use join::render_join;
 pub(crate) use join::timeouts;
 
-use seedbed_crds::{KubeadmPatch, TimingProfile};
+use seedbed_crds::{KubeadmDocument, KubeadmPatch, TimingProfile};
 use seedbed_guest_agent::GuestFile;
 use seedbed_pki::yaml::RenderError;
 
@@ -70,7 +72,7 @@ pub struct RenderedJoin {
     pub files: Vec<GuestFile>,
 }
 
-/// Validates a cluster's patches before any machine exists.
+/// Validates a cluster's patches before any machine exists, and returns their conflicts.
 ///
 /// Applies them to the configuration of a placeholder control plane node and worker. Addresses and tokens do not affect
 /// the result, because patches must not change them.
@@ -78,11 +80,20 @@ pub fn check_patches(
     cluster: &ClusterInput,
     timing: TimingProfile,
     patches: &[KubeadmPatch],
-) -> Result<(), ConfigError> {
+) -> Result<Vec<Conflict>, ConfigError> {
     let node = placeholder_node();
-    init::documents(cluster, &node, None, timing, patches)?;
+    let documents = init::documents(cluster, &node, None, timing, patches)?;
     join::join_configuration(&node, timing, patches, &[])?;
-    Ok(())
+    Ok(documents.iter().flat_map(|(_, document)| conflicts::find(document)).collect())
+}
+
+/// Returns true if valid patches can make a kubelet request its serving certificate from the cluster.
+pub fn requests_serving_certificate<'a>(patches: impl IntoIterator<Item = &'a KubeadmPatch>) -> bool {
+    // The requests are observed, so it does no harm if a patch only turns the setting off.
+    patches.into_iter().any(|patch| match patch.target {
+        KubeadmDocument::KubeletConfiguration => patch.patch.contains("serverTLSBootstrap"),
+        _ => patch.patch.contains("rotate-server-certificates"),
+    })
 }
 
 /// Returns true if valid patches keep kubeadm from installing CoreDNS.

@@ -99,6 +99,7 @@ fn preamble() -> String {
 set -euo pipefail
 trap 'rm -rf -- {SECRETS_DIR}' EXIT
 fail() {{ echo \"seedbed: $*\" >&2; exit 1; }}
+[ ! -s {STATE_DIR}/disk-error ] || fail \"the root file system did not grow to machine.disk: $(<{STATE_DIR}/disk-error)\"
 "
     )
 }

@@ -16,6 +16,9 @@ pub(super) fn check(kubelet: &Value) -> Result<(), PatchProblem> {
         let found = describe(kubelet.pointer(&path).unwrap_or(&Value::Null));
         Err(PatchProblem::WrongType { path, found, expected })
     };
+    if kubelet["registerNode"] == false {
+        return wrong("/registerNode".to_owned(), "true, because nobody else creates the node".to_owned());
+    }
     let reservations = ["/reservedSystemCPUs", "/kubeReserved/cpu", "/systemReserved/cpu"];
     if kubelet["cpuManagerPolicy"] == "static"
         && reservations.iter().all(|path| kubelet.pointer(path).is_none())

@@ -1,6 +1,9 @@
-# Upgrades the shared kubelet configuration, kube-proxy and CoreDNS.
+# Upgrades the shared kubelet configuration, kubeadm's roles, kube-proxy and CoreDNS.
 echo 'seedbed: phase upload-config'
 retry 300 kubeadm upgrade apply phase upload-config kubelet --config "$work/upgrade.yaml"
+echo 'seedbed: phase bootstrap-token'
+# Despite its name, this phase creates no token. From 1.36 on, API servers reach kubelets only through a binding that it creates.
+retry 300 kubeadm upgrade apply phase bootstrap-token --config "$work/upgrade.yaml"
 echo 'seedbed: phase addon'
 # In a cluster without this DaemonSet, another program replaces kube-proxy. kubeadm would create the DaemonSet again.
 find_proxy() { proxy=$(kubectl --namespace kube-system get daemonset kube-proxy --ignore-not-found --request-timeout 20s -o name); }

@@ -20,7 +20,7 @@ pub use cluster_configuration::{ConfigurationError, set_emulated_version, versio
 pub const DISK_SERIAL: &str = "seedbed-upgrade";
 
 /// The bash script that preflight checks run in a guest. It reports memory, disks, certificates and etcd, and changes nothing.
-pub const GUEST_INFO_SCRIPT: &str = include_str!("guest-info.sh");
+pub const GUEST_INFO_SCRIPT: &str = concat!(include_str!("../etcd-probes.sh"), include_str!("guest-info.sh"));
 /// The name of [`GUEST_INFO_SCRIPT`] in the guest, passed as `$0`.
 pub const GUEST_INFO_NAME: &str = "seedbed-guest-info";
 
@@ -149,6 +149,8 @@ pub struct JobInput {
     pub emulated: Option<String>,
     /// Whether the upgrade replaces the kubelet of the node. If so, [`UpgradeJob::Preload`] tries the new one with the node's settings.
     pub replaces_kubelet: bool,
+    /// Whether the machine's processors are emulated.
+    pub has_emulated_processors: bool,
     /// The tokens of earlier attempts. The script stops them if they are still running.
     pub stop: Vec<String>,
     /// The new `ClusterConfiguration`, if the job changes it.
@@ -169,6 +171,7 @@ pub fn render(input: &JobInput) -> Result<JobFiles, RenderError> {
         ("emulated", input.emulated.as_deref().unwrap_or_default()),
         ("rollback", yes_or_no(input.job.is_rollback())),
         ("kubelet", yes_or_no(input.replaces_kubelet)),
+        ("idle", yes_or_no(input.has_emulated_processors)),
         ("serial", DISK_SERIAL),
         ("work", &work),
         ("stop", &input.stop.join(" ")),
@@ -226,6 +229,7 @@ mod tests {
             to: "v1.36.3".into(),
             emulated: Some("1.35".into()),
             replaces_kubelet: true,
+            has_emulated_processors: false,
             stop: vec!["old1".into()],
             configuration: job.changes_configuration().then(|| "kind: ClusterConfiguration\n".into()),
         }

@@ -1,6 +1,6 @@
-# Copies the new binaries to the node, tries them with the settings of the node, and imports missing container images. Runs with idle priority,
-# so that it does not slow down pods.
-if [ -z "${SEEDBED_IDLE:-}" ]; then
+# Copies the new binaries to the node, tries them with the settings of the node, and imports missing container images. On emulated
+# processors, that would slow down the control plane until its probes fail, so the job has idle priority there.
+if [ "$idle" = yes ] && [ -z "${SEEDBED_IDLE:-}" ]; then
   SEEDBED_IDLE=1 exec chrt --idle 0 ionice -c 3 /bin/bash "$0"
 fi
 delete_other_upgrades
@@ -58,6 +58,15 @@ while read -r reference _; do
   name=${reference##*/}
   ctr --namespace k8s.io images import --platform linux/amd64 "$mount/images/${name%%:*}.tar"
 done <"$mount/images.txt"
+# When the disk fills up, the kubelet deletes unused images, and no registry may have those of the two releases. It may delete older ones.
+for reference in $({ echo "$have" && cat "$mount/images.txt"; } | awk '$1 ~ /^registry.k8s.io\/(kube-[a-z-]*|etcd|pause|coredns\/coredns):/ { print $1 }' | sort -u); do
+  case $reference in
+    *:"$from" | *:"$to") pinned=pinned ;;
+    */kube-*) pinned=no ;;
+    *) pinned=pinned ;;
+  esac
+  ctr --namespace k8s.io images label "$reference" "io.cri-containerd.pinned=$pinned" >/dev/null
+done
 if [ -e /etc/kubernetes/admin.conf ]; then try_kube_proxy; fi
 sync
 mv -- "$home/bin.part" "$home/bin"

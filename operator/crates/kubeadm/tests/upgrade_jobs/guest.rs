@@ -21,6 +21,7 @@ const CTR: &str = r#"anew=$([ ! -e "$ROOT/runs" ] || echo -anew)
 case "$*" in
   *"images ls -q") cat "$ROOT/images" ;;
   *"images ls") cat "$ROOT/image-table" ;;
+  *"images label "*) echo "${@: -2}" >>"$ROOT/labels" ;;
   *"images mount "*) cp -r "$ROOT/image/." "${@: -1}" ;;
   *"images unmount "*) rm -rf "${@: -1}" ;;
   *"images rm "* | *"images import "*) echo "$*" >>"$ROOT/image-changes" ;;
@@ -217,6 +218,7 @@ impl Guest {
             to: "v-new".into(),
             emulated: (job == UpgradeJob::ControlPlane).then(|| "1.35".into()),
             replaces_kubelet: !self.has("held"),
+            has_emulated_processors: false,
             stop: Vec::new(),
             configuration: job.changes_configuration().then(String::new),
         };
@@ -245,8 +247,7 @@ impl Guest {
         let path_with_fakes = |directory: &Path| format!("{0}/fake:{0}/usr/bin:{path}", directory.display());
         let mut command = Command::new("bash");
         command.args(["-c", &script]);
-        // The preload otherwise starts itself again with idle priority.
-        command.env("SEEDBED_IDLE", "1").env("ROOT", &self.0).env("PATH", path_with_fakes(&self.0));
+        command.env("ROOT", &self.0).env("PATH", path_with_fakes(&self.0));
         command
     }
 

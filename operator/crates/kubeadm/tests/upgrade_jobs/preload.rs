@@ -51,6 +51,17 @@ fn preload_imports_missing_images() {
     assert!(!guest.has("run/seedbed/t/kube-proxy"), "the image of kube-proxy is still mounted");
 }
 
+#[test]
+fn preload_pins_the_images_of_both_releases_only() {
+    let guest = old_node();
+    let images = ["kube-proxy:older", "kube-proxy:v-old", "pause:3", "metrics-server:1"];
+    guest.put("images", &images.map(|name| format!("registry.k8s.io/{name}\n")).concat());
+    guest.succeeds(UpgradeJob::Preload);
+    let labels =
+        guest.read("labels").replace("registry.k8s.io/", "").replace(" io.cri-containerd.pinned", "");
+    assert_eq!(labels, "kube-proxy:older=no\nkube-proxy:v-old=pinned\npause:3=pinned\n");
+}
+
 /// All of these settings are used only after Commit, when the upgrade can no longer be rolled back.
 #[test]
 fn settings_that_the_new_version_rejects_fail_the_preload() {

@@ -1,4 +1,4 @@
-//! Decides how a running machine gets changed SSH keys and settings of containerd.
+//! Decides how a running machine gets changed SSH keys and settings of containerd, and the images of its host.
 //!
 //! A job in the guest applies them. The node keeps working meanwhile, so these steps run beside those of the machine itself, and
 //! do not decide whether it is Ready.

@@ -40,6 +40,7 @@ fn new_machine(role: MachineRole) -> MachineObservation {
         join_token_missing: Observed::Known(false),
         node_missing: false,
         had_node: false,
+        serving_request: false,
         fenced: false,
         node: Observed::Known(None),
     }
@@ -73,6 +74,7 @@ fn execute(effect: Effect, observed: &mut MachineObservation) {
                 ready: true,
                 message: String::new(),
                 settings_applied: false,
+                pressure: None,
                 cordoned: false,
                 cordoned_for_resize: false,
             }));
@@ -392,6 +394,7 @@ fn running_machine() -> MachineDeletion {
             ready: true,
             message: String::new(),
             settings_applied: true,
+            pressure: None,
             cordoned: false,
             cordoned_for_resize: false,
         })),

@@ -144,6 +144,19 @@ pub fn has_settings(machine: &DevMachine, cluster: &DevCluster) -> bool {
     }
 }
 
+/// Returns the hash of `spec.images` of a host.
+pub fn images_hash(images: &[String]) -> String {
+    digest(&json!(images))
+}
+
+/// Returns true if the machine's node has exactly these images of its host.
+pub fn has_images(machine: &DevMachine, images: &[String]) -> bool {
+    match machine.status.as_ref().and_then(|status| status.images.as_ref()) {
+        Some(update) => update.hash == images_hash(images) && update.token.is_none(),
+        None => images.is_empty(),
+    }
+}
+
 /// Returns the value of a machine's annotation.
 pub fn annotation<'a>(machine: &'a DevMachine, name: &str) -> Option<&'a str> {
     machine.metadata.annotations.as_ref()?.get(name).map(String::as_str)

@@ -47,8 +47,7 @@ pub fn plan(kind: UpgradeKind, from: Version, to: Version, machines: &UpgradeTar
     };
     let (control_planes, pools) = (&machines.control_planes, &machines.pools);
     steps.extend(each(&snapshot, control_planes));
-    steps.extend(each(&|name| builder.preload(machine(name)), control_planes));
-    steps.extend(each(&|name| builder.preload(pool(name)), pools));
+    steps.push(builder.preload());
     steps.extend(each(&|name| builder.control_plane(name), control_planes));
     steps.push(builder.soak());
     steps.push(commit);
@@ -117,14 +116,10 @@ impl StepBuilder<'_> {
         )
     }
 
-    fn preload(&self, target: UpgradeTarget) -> UpgradeStep {
-        let on = match target.kind {
-            UpgradeTargetKind::NodePool => format!("on every machine of pool {}", target.name),
-            _ => format!("on {}", target.name),
-        };
-        let message = format!("preload the missing files and images of {} {on}, at idle priority", self.to);
+    fn preload(&self) -> UpgradeStep {
+        let message = format!("preload the missing files and images of {} on all machines at once", self.to);
         with_compensation(
-            self.change(UpgradePhase::Preload, target, message),
+            self.change(UpgradePhase::Preload, self.cluster(), message),
             "remove the preloaded files and images",
         )
     }
@@ -302,8 +297,7 @@ mod tests {
             [
                 "Preflight",
                 "Snapshot/DevMachine/demo-cp-0",
-                "Preload/DevMachine/demo-cp-0",
-                "Preload/NodePool/demo-w0",
+                "Preload",
                 "ControlPlane/DevMachine/demo-cp-0",
                 "Soak",
                 "Commit",
@@ -315,11 +309,11 @@ mod tests {
             ]
         );
         assert_eq!(plan.point_of_no_return, "Commit");
-        let control_plane = &plan.steps[4];
+        let control_plane = &plan.steps[3];
         assert!(control_plane.message.contains("emulating v1.35.4"), "{control_plane:?}");
-        let etcd = &plan.steps[7];
+        let etcd = &plan.steps[6];
         assert_eq!((etcd.from.as_deref(), etcd.to.as_deref()), (Some("v3.6.6"), Some("v3.6.8")));
-        assert!(plan.steps[8].message.contains("not drained"));
+        assert!(plan.steps[7].message.contains("not drained"));
     }
 
     #[test]
@@ -343,7 +337,7 @@ mod tests {
         let held = UpgradeTargets { held: vec!["demo-w1".into()], ..machines(1, 3) };
         let plan = of(UpgradeKind::Minor, &held);
         let ids = ids(&plan);
-        for expected in ["Preload/NodePool/demo-w1", "Nodes/NodePool/demo-w0", "Nodes/NodePool/demo-w2"] {
+        for expected in ["Preload", "Nodes/NodePool/demo-w0", "Nodes/NodePool/demo-w2"] {
             assert!(ids.contains(&expected), "{ids:?}");
         }
         assert!(!ids.contains(&"Nodes/NodePool/demo-w1"), "{ids:?}");
@@ -395,7 +389,7 @@ mod tests {
             }
             let targets = |phase| plan.steps.iter().filter(|step| step.phase == phase).count();
             prop_assert_eq!(targets(UpgradePhase::ControlPlane), control_planes);
-            prop_assert_eq!(targets(UpgradePhase::Preload), control_planes + pools);
+            prop_assert_eq!(targets(UpgradePhase::Preload), 1);
             prop_assert_eq!(targets(UpgradePhase::Nodes), control_planes + pools);
         }
     }

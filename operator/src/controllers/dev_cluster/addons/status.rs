@@ -2,15 +2,15 @@
 
 use seedbed_crds::DevCluster;
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_planner::addons::{AddonJob, DesiredAddon, REMOVAL};
+use seedbed_planner::Observed;
+use seedbed_planner::addons::{self, AddonJob, DesiredAddon, REMOVAL};
 use seedbed_planner::conditions::{ConditionUpdate, Status};
 use seedbed_planner::names::addon_job;
 use seedbed_planner::upgrade::execution::ChildJobState;
-use seedbed_planner::{Observed, pod_network};
-use seedbed_workloads::{ReleaseWorkload, unready};
 
 use super::{AddonState, ObservedAddons, desired};
 use crate::child::ExistingAddonJob;
+use crate::controllers::dev_cluster::pod_problems::unready_workloads;
 use crate::controllers::dev_cluster::scope::ClusterScope;
 use crate::resources::conditions::HasConditions;
 
@@ -27,15 +27,13 @@ fn has_completed(jobs: &[ExistingAddonJob], addon: &DesiredAddon) -> bool {
     jobs.iter().any(|existing| addon.is_installed_by(&existing.job))
 }
 
-/// Describes the workloads of the cluster's add-ons and pod network whose pods are not all Ready.
-fn unready_workloads(cluster: &DevCluster, workloads: &[ReleaseWorkload]) -> Vec<String> {
-    let addons = cluster.spec.addons.iter().map(|addon| (addon.name.as_str(), addon.release_namespace()));
-    let releases = pod_network::release(cluster.spec.cni.type_).into_iter().chain(addons);
-    let describe = |(name, namespace): (&str, &str)| {
-        let found = unready(workloads, namespace, name).into_iter();
-        found.map(|workload| format!("{name}: {workload}")).collect::<Vec<_>>()
-    };
-    releases.flat_map(describe).collect()
+/// Describes the workloads whose pods are not all Ready: those of one add-on, or of all.
+fn describe_unready(scope: &ClusterScope, addon: Option<&str>) -> Vec<String> {
+    let found = unready_workloads(&scope.cluster, &scope.view).into_iter();
+    found
+        .filter(|(name, _)| addon.is_none_or(|addon| addon == *name))
+        .map(|(name, workload)| scope.pod_problems.explain(&workload.object, format!("{name}: {workload}")))
+        .collect()
 }
 
 /// Returns true while a Job runs. No watch reports its end.
@@ -61,6 +59,9 @@ pub fn condition(
     let unknown = |why: &String| {
         Some(ConditionUpdate::new(type_, Status::Unknown, Reason::ChildClusterUnreachable, why.clone()))
     };
+    if let Some((_, message)) = addons::oversized(&scope.cluster.spec).into_iter().next() {
+        return Some(ConditionUpdate::new(type_, false, Reason::InvalidSpec, message));
+    }
     let AddonState { jobs, version, .. } = match state.as_ref()? {
         Observed::Unknown(why) if !was_observed(&scope.cluster) => {
             return Some(ConditionUpdate::new(
@@ -100,6 +101,7 @@ pub fn condition(
             )];
             parts.extend(problems.pending.iter().map(|why| format!("its pod does not start: {why}")));
             parts.extend(problems.last_failure.iter().map(|why| format!("its last attempt failed: {why}")));
+            parts.extend(describe_unready(scope, Some(&job.addon)));
             parts.extend(existing.missing_image.clone());
             parts.join("; ")
         });
@@ -125,10 +127,10 @@ pub fn condition(
             format!("not removed yet: {name}{until}"),
         ),
         (None, None) => {
-            let unready = match &scope.view.release_workloads {
-                Observed::Unknown(why) => return unknown(why),
-                Observed::Known(workloads) => unready_workloads(&scope.cluster, workloads),
-            };
+            if let Observed::Unknown(why) = &scope.view.release_workloads {
+                return unknown(why);
+            }
+            let unready = describe_unready(scope, None);
             if !unready.is_empty() {
                 let message = unready.join("; ");
                 return Some(ConditionUpdate::new(type_, false, Reason::AddonNotReady, message));
@@ -138,31 +140,4 @@ pub fn condition(
             ConditionUpdate::new(type_, true, Reason::AddonsInstalled, message)
         }
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-    use crate::testing::objects::new_cluster;
-
-    #[test]
-    fn unready_workloads_are_named_with_their_addon() {
-        let workload = |name: &str, namespace: &str| {
-            let annotations =
-                json!({"meta.helm.sh/release-name": name, "meta.helm.sh/release-namespace": namespace});
-            let metadata = json!({"namespace": namespace, "name": "controller", "annotations": annotations});
-            ReleaseWorkload::read("Deployment", &json!({"metadata": metadata})).unwrap()
-        };
-        let found =
-            [workload("metallb", "metallb"), workload("flannel", "kube-flannel"), workload("own", "default")];
-        let mut cluster = new_cluster();
-        cluster.spec.addons = serde_json::from_value(json!([{"name": "metallb"}])).unwrap();
-        let metallb = "metallb: Deployment metallb/controller has 0 of 1 replicas";
-        assert_eq!(unready_workloads(&cluster, &found), [metallb]);
-        cluster.spec.cni = serde_json::from_value(json!({"type": "Flannel"})).unwrap();
-        let flannel = "flannel: Deployment kube-flannel/controller has 0 of 1 replicas";
-        assert_eq!(unready_workloads(&cluster, &found), [flannel, metallb]);
-    }
 }

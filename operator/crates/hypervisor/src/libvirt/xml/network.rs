@@ -64,8 +64,10 @@ pub(crate) fn render_network(spec: &NetworkSpec) -> Result<String, XmlError> {
 /// Renders the options that give all names of a domain the same address. libvirt has no element for it.
 fn wildcard_element(domains: &[WildcardDomain]) -> Element {
     // Without the second option, dnsmasq would forward requests for other records, such as IPv6 addresses.
-    let options = domains.iter().flat_map(|WildcardDomain { name, address }| {
-        [format!("address=/{name}/{address}"), format!("local=/{name}/")]
+    let options = domains.iter().flat_map(|WildcardDomain { name, address, is_exact }| {
+        // The third option leaves the names below the domain to the usual servers.
+        let others = is_exact.then(|| format!("server=/*.{name}/#"));
+        [format!("address=/{name}/{address}"), format!("local=/{name}/")].into_iter().chain(others)
     });
     Element::new("dnsmasq:options")
         .attribute("xmlns:dnsmasq", DNSMASQ_NAMESPACE)
@@ -136,6 +138,7 @@ mod tests {
             cidr: "10.64.3.0/24".parse().unwrap(),
             dns_domain: "demo.default.seedbed".to_owned(),
             wildcard_domains: vec![WildcardDomain {
+                is_exact: false,
                 name: "demo.default.seedbed.test".to_owned(),
                 address: "10.64.3.205".parse().unwrap(),
             }],

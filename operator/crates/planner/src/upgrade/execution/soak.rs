@@ -46,6 +46,8 @@ pub struct SoakObservation {
     pub requests: Observed<RequestCounts>,
     /// The results of the user's checks, by name.
     pub checks: Vec<(String, Check)>,
+    /// Why a pod of a check's Job does not run or has failed, by the name of the check.
+    pub pod_problems: BTreeMap<String, String>,
 }
 
 /// The result of one of the user's checks.
@@ -77,6 +79,15 @@ impl SoakObservation {
             restarts: Observed::Unknown(why.to_owned()),
             requests: Observed::Unknown(why.to_owned()),
             checks: Vec::new(),
+            pod_problems: BTreeMap::new(),
+        }
+    }
+
+    /// Adds the problem of the check's pod to a text.
+    fn explain(&self, check: &str, text: String) -> String {
+        match self.pod_problems.get(check) {
+            Some(problem) => format!("{text} ({problem})"),
+            None => text,
         }
     }
 }
@@ -147,7 +158,8 @@ fn run_checks(
     let until = until.map(|at| at.strftime(" until %H:%M:%SZ").to_string());
     let mut message = format!("monitoring the new control plane{}", until.unwrap_or_default());
     if !open.is_empty() {
-        let names: Vec<_> = open.iter().map(|(check, _)| *check).collect();
+        let names: Vec<_> =
+            open.iter().map(|(check, _)| observed.monitored.explain(check, (*check).to_owned())).collect();
         message = format!("{message}; waiting for the Jobs of these checks: {}", names.join(", "));
     }
     wait(message)
@@ -224,11 +236,14 @@ fn permanent_failure(
     loops.or_else(|| {
         jobs(monitored).filter(|(check, _)| !has_passed(baseline, check)).find_map(|(check, state)| {
             if let Observed::Known(ChildJobState::Failed(words)) = state {
-                return Some(format!("the Job of check {check} failed: {words}"));
+                return Some(monitored.explain(check, format!("the Job of check {check} failed: {words}")));
             }
             let start = baseline.jobs.iter().find(|job| job.check == check)?;
             (waited(start.started_at.0) >= longest).then(|| {
-                format!("the Job of check {check} did not complete within {} min", longest.as_mins())
+                monitored.explain(
+                    check,
+                    format!("the Job of check {check} did not complete within {} min", longest.as_mins()),
+                )
             })
         })
     })
@@ -296,7 +311,7 @@ mod tests {
         SoakObservation {
             restarts: Observed::Known(restarts.collect()),
             requests: Observed::Known(requests),
-            checks: Vec::new(),
+            ..SoakObservation::unknown("")
         }
     }
 

@@ -129,7 +129,8 @@ fn machines(
     now: Timestamp,
 ) -> StepAction {
     let since = observed.waited(start(step, now), now);
-    let of_pool = step.target.kind == UpgradeTargetKind::NodePool;
+    let has_workers = step.target.kind == UpgradeTargetKind::NodePool
+        || step.target.kind == UpgradeTargetKind::DevCluster && step.phase == UpgradePhase::Preload;
     // Machines of one step start one after another, and a drained one starts its job late.
     let starts_with_step =
         step.target.kind == UpgradeTargetKind::DevMachine && task != Task::Kubelet { drained: true };
@@ -168,7 +169,7 @@ fn machines(
         }
         busy += 1;
     }
-    let has_start_timeout = !of_pool && (rollback || step.phase != UpgradePhase::Nodes);
+    let has_start_timeout = !has_workers && (rollback || step.phase != UpgradePhase::Nodes);
     for (machine, action) in pending {
         if failed.is_some() || busy >= observed.max_parallel {
             break;

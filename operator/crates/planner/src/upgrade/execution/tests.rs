@@ -128,7 +128,7 @@ impl Trial {
             monitored: SoakObservation {
                 restarts: Observed::Known([("kube-scheduler-demo-cp-0".to_owned(), 1)].into()),
                 requests: Observed::Known(RequestCounts { process_started: 1, total: 1000, failed: 30 }),
-                checks: Vec::new(),
+                ..SoakObservation::unknown("")
             },
             log: Vec::new(),
         }
@@ -392,8 +392,7 @@ fn failure_before_commit_rolls_back_in_reverse_order() {
         rolled_back_steps,
         [
             "ControlPlane/DevMachine/demo-cp-0 RolledBack",
-            "Preload/NodePool/demo-w RolledBack",
-            "Preload/DevMachine/demo-cp-0 RolledBack",
+            "Preload RolledBack",
             "Snapshot/DevMachine/demo-cp-0 RolledBack",
             "Preflight RolledBack",
         ]
@@ -472,8 +471,7 @@ fn failure_after_commit_restores_snapshot_if_requested() {
             "Commit",
             "Soak",
             "ControlPlane/DevMachine/demo-cp-0",
-            "Preload/NodePool/demo-w",
-            "Preload/DevMachine/demo-cp-0",
+            "Preload",
             "Snapshot/DevMachine/demo-cp-0",
             "Preflight",
         ]
@@ -841,8 +839,9 @@ fn failed_check_fails_the_soak() {
     trial.until_soak();
     let start = trial.now;
     trial.monitored.checks[0].1 = job(ChildJobState::Failed("BackoffLimitExceeded".into()));
+    trial.monitored.pod_problems.insert("smoke".into(), "pod a: OOMKilled".into());
     let why = trial.rollback_message();
-    assert!(why.contains("check smoke failed: BackoffLimitExceeded"), "{why}");
+    assert!(why.contains("check smoke failed: BackoffLimitExceeded (pod a: OOMKilled)"), "{why}");
     let duration = trial.upgrade.rollback.unwrap().since.0.duration_since(start);
     assert!(duration < SignedDuration::from_secs(10), "{duration}");
 }
@@ -967,7 +966,7 @@ fn until_step(trial: &mut Trial, id: &str) {
 
 #[test]
 fn job_timeout_does_not_depend_on_the_size_of_the_pool() {
-    const STEP: &str = "Preload/NodePool/demo-w";
+    const STEP: &str = "Preload";
     let mut trial = Trial::new(10, 1);
     until_step(&mut trial, STEP);
     let start = trial.now;

@@ -5,6 +5,7 @@ use seedbed_crds::quantity::display;
 
 use super::guest_info::{EtcdInfo, control_planes};
 use super::{Findings, PreflightInput};
+use crate::upgrade::Version;
 
 /// The share of its quota, in percent, from which a database counts as nearly full.
 const NEARLY_FULL: u128 = 80;
@@ -21,6 +22,30 @@ pub(super) fn healthy(input: &PreflightInput, findings: &mut Findings) {
             findings.warning(check, object, message);
         }
     }
+}
+
+/// The oldest patch of a minor version from which etcd upgrades to the next one, according to its guides:
+/// <https://etcd.io/docs/latest/upgrades/>.
+const OLDEST_SOURCES: [(u32, u32); 2] = [(5, 26), (6, 11)];
+
+/// Checks that etcd supports the step between the versions of both releases. It is upgraded after the point of no return.
+pub(super) fn path(input: &PreflightInput, findings: &mut Findings) {
+    let Some((old, new)) = &input.etcd else { return };
+    // The tags of etcd's images are like `3.6.8-0`.
+    let parse = |tag: &str| Version::parse(&format!("v{}", tag.trim_start_matches('v').split('-').next()?));
+    let Some((from, to)) = parse(old).zip(parse(new)) else { return };
+    let oldest = OLDEST_SOURCES.iter().find(|(minor, _)| *minor == from.minor).map_or(0, |(_, patch)| *patch);
+    let problem = if to.minor > from.minor + 1 || to.minor < from.minor {
+        "etcd moves only to its next minor version".to_owned()
+    } else if to.minor > from.minor && from.patch < oldest {
+        format!("etcd requires 3.{}.{oldest} or later before its next minor version", from.minor)
+    } else {
+        return;
+    };
+    let message = format!(
+        "the upgrade would replace etcd {old} by {new}, but {problem}: first upgrade to a release of Kubernetes whose spec.components.etcd meets that"
+    );
+    findings.error(PreflightCheck::Etcd, format!("DevCluster {}", input.cluster), message);
 }
 
 /// Explains an error of etcd's health check: <https://etcd.io/docs/v3.6/op-guide/monitoring/#health-check>.
@@ -69,6 +94,24 @@ mod tests {
         }));
         assert_eq!((severity, object.as_str()), (PreflightSeverity::Error, "DevMachine demo-cp-0"));
         assert_contains(&message, parts);
+    }
+
+    #[rstest]
+    #[case("3.6.8-0", "3.7.0-0", Some("3.6.11 or later"))]
+    #[case("3.5.26-0", "3.7.0-0", Some("next minor version"))]
+    #[case("3.6.11-0", "3.7.0-0", None)]
+    #[case("v3.6.5", "v3.6.8", None)]
+    fn unsupported_step_of_etcd_is_an_error(
+        #[case] old: &str,
+        #[case] new: &str,
+        #[case] part: Option<&str>,
+    ) {
+        let mut input = with_control_plane(|_| {});
+        input.etcd = Some((old.into(), new.into()));
+        match part {
+            Some(part) => assert_contains(&single_finding(&input).2, &[old, part]),
+            None => assert_eq!(super::super::check(&input, &[]), []),
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The input of the preflight checks.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -21,6 +22,8 @@ pub struct PreflightInput {
     pub from: Observed<Version>,
     /// The version to upgrade to.
     pub to: Version,
+    /// The versions of etcd in both releases, or `None` if one of them is unknown.
+    pub etcd: Option<(String, String)>,
     /// Whether the cluster is paused.
     pub paused: bool,
     /// Whether the cluster is Ready. The error says why it is not.
@@ -143,6 +146,17 @@ pub struct ControlPlanePod {
     pub ready: bool,
     /// How many times the pod's containers restarted.
     pub restarts: i64,
+    /// Why the pod is not Ready, in its own words.
+    pub problem: Option<String>,
+}
+
+impl fmt::Display for ControlPlanePod {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.problem {
+            Some(problem) => write!(f, "{} ({problem})", self.name),
+            None => f.write_str(&self.name),
+        }
+    }
 }
 
 /// An API version that is deprecated and was requested.
@@ -235,6 +249,7 @@ pub mod tests {
             from: Observed::Known(Version::parse("v1.35.4").unwrap()),
             to: Version::parse("v1.36.3").unwrap(),
             paused: false,
+            etcd: None,
             ready: Observed::Known(Ok(())),
             addons: Observed::Known(Ok(())),
             operations: Vec::new(),
@@ -249,6 +264,7 @@ pub mod tests {
                 pods: Observed::Known(
                     pods.iter()
                         .map(|component| ControlPlanePod {
+                            problem: None,
                             name: format!("{component}-demo-cp-0"),
                             ready: true,
                             restarts: 0,

@@ -35,7 +35,7 @@ pub const MAX_FINDINGS: usize = 200;
 /// Runs all checks and returns their findings, most severe first. Findings of skipped checks are marked and
 /// come last.
 pub fn check(input: &PreflightInput, skip: &[PreflightCheck]) -> Vec<PreflightFinding> {
-    let checks: [fn(&PreflightInput, &mut Findings); 21] = [
+    let checks: [fn(&PreflightInput, &mut Findings); 22] = [
         versions::path,
         versions::skew,
         release::release,
@@ -48,6 +48,7 @@ pub fn check(input: &PreflightInput, skip: &[PreflightCheck]) -> Vec<PreflightFi
         nodes::pressure,
         nodes::control_plane_pods,
         etcd::healthy,
+        etcd::path,
         certificates::valid,
         resources::enough,
         apis::removed,

@@ -71,8 +71,9 @@ pub(super) fn control_plane_pods(input: &PreflightInput, findings: &mut Findings
             let name = format!("{component}-{machine}");
             let message = match pods.iter().find(|pod| pod.name == name) {
                 Some(pod) if pod.ready => continue,
-                Some(_) => format!(
-                    "not Ready: see its log (kubectl logs -n kube-system {name}), and fix it before the upgrade"
+                Some(pod) => format!(
+                    "not Ready: {}see its log (kubectl logs -n kube-system {name}), and fix it before the upgrade",
+                    pod.problem.as_ref().map(|problem| format!("{problem}; ")).unwrap_or_default()
                 ),
                 None => format!(
                     "the pod does not exist, expected {component} on control plane {machine}: see /etc/kubernetes/manifests and the kubelet's log there"

@@ -33,7 +33,7 @@ fn sleep_does_not_fail_the_soak() {
 
 #[test]
 fn sleep_does_not_fail_a_running_job() {
-    for step in ["ControlPlane/DevMachine/demo-cp-0", "Preload/NodePool/demo-w"] {
+    for step in ["ControlPlane/DevMachine/demo-cp-0", "Preload"] {
         let mut trial = Trial::new(1, 1);
         until_step(&mut trial, step);
         for _ in 0..5 {

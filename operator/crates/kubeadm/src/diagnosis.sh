@@ -1,0 +1,50 @@
+# shellcheck shell=bash
+# Prints the last error of the kubelet or of a static pod, if it keeps ending. It changes nothing.
+shopt -s nullglob
+root=${1:-}
+[ -e "$root/var/lib/kubelet/config.yaml" ] || exit 0
+
+# report WHAT: prints the last error of the log on standard input, or else its last line, and ends the script.
+report() {
+  awk -v what="$1" '
+    { sub(/^[^ ]+ std(out|err) [FP] /, "") }
+    NF { last = $0 }
+    /^(Error|error|panic|flag provided)|^[EF][0-9][0-9][0-9][0-9] |"level":"(error|fatal|panic)"/ { error = $0 }
+    END {
+      line = error ? error : last
+      # The time would change the message after each restart. After an invalid value, the kubelet adds its whole configuration.
+      sub(/^[IWEF][0-9][0-9][0-9][0-9] [^]]*\] /, "", line)
+      sub(/"ts":"[^"]*",/, "", line)
+      sub(/, path: &.*/, "", line)
+      print what ": " (line ? substr(line, 1, 500) : "it wrote no log")
+    }'
+  exit 0
+}
+
+# kubeadm starts the kubelet before all of its files exist, so one restart means nothing.
+read -r -d '' restarts state < <(systemctl show --value --property NRestarts kubelet; systemctl show --value --property SubState kubelet)
+if ((restarts > 1)) && [ "$state" != running ]; then
+  report 'the kubelet keeps ending' < <(journalctl --identifier kubelet --output cat --lines 300)
+fi
+
+# Each component needs those before it.
+for name in etcd kube-apiserver kube-controller-manager kube-scheduler; do
+  [ -e "$root/etc/kubernetes/manifests/$name.yaml" ] || continue
+  # The kubelet keeps the logs of the last two containers, named after the number of restarts.
+  logs=("$root/var/log/pods/kube-system_$name"-*/"$name"/*.log)
+  if [ ${#logs[@]} = 0 ]; then
+    mounts=$(journalctl --identifier kubelet --output cat --since -3min --grep "MountVolume.* failed.*\"$name-" --lines 1 --quiet)
+    [ -z "$mounts" ] || report "$name does not start" <<<"${mounts##*Error: }"
+    continue
+  fi
+  mapfile -t logs < <(ls -t "${logs[@]}")
+  number=${logs[0]##*/}
+  # systemd writes that folder at boot. Every container from before has ended.
+  if ((${number%.log} == 0)) || [ ! "${logs[0]}" -nt "$root/run/systemd/generator" ]; then continue; fi
+  # Linux shortens the names of processes.
+  if ! pgrep --exact "${name:0:15}" >/dev/null; then
+    report "$name keeps ending" < <(tail --lines 300 "${logs[0]}")
+  elif [ -n "${logs[1]:-}" ] && ((${number%.log} > 1)) && [ -n "$(find "${logs[1]}" -mmin -1)" ]; then
+    report "$name keeps ending" < <(tail --lines 300 "${logs[1]}")
+  fi
+done

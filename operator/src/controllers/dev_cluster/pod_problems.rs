@@ -1,0 +1,105 @@
+//! Asks the pods for which the conditions of a cluster wait why they are not Ready.
+
+use std::collections::BTreeMap;
+
+use seedbed_crds::DevCluster;
+use seedbed_planner::pod_network;
+use seedbed_workloads::{ReleaseWorkload, unready};
+
+use crate::child::{CachedState, ChildCluster};
+
+/// The key of CoreDNS in [`PodProblems`].
+pub const COREDNS: &str = "Deployment kube-system/coredns";
+
+/// How many workloads are asked. The first ones usually explain the others.
+const MAX_WORKLOADS: usize = 4;
+
+/// The workloads that lack Ready pods, with the problem of one pod if it has named one.
+#[derive(Debug, Default)]
+pub struct PodProblems(BTreeMap<String, Option<String>>);
+
+impl PodProblems {
+    /// Reads the pods of CoreDNS and of the add-ons, if some are not Ready.
+    pub async fn read(cluster: &DevCluster, view: &CachedState, child: &dyn ChildCluster) -> Self {
+        let coredns = view.coredns.known().and_then(Option::as_ref).filter(|deployment| {
+            let mut conditions =
+                deployment.status.iter().flat_map(|status| status.conditions.iter().flatten());
+            !conditions.any(|c| c.type_ == "Available" && c.status == "True")
+        });
+        let coredns = coredns.map(|_| (COREDNS, "kube-system", "k8s-app=kube-dns"));
+        let workloads = unready_workloads(cluster, view);
+        let workloads =
+            workloads.iter().map(|(_, found)| (&*found.object, &*found.namespace, &*found.selector));
+        let selected = coredns.into_iter().chain(workloads).filter(|(.., selector)| !selector.is_empty());
+        let mut problems = BTreeMap::new();
+        for (object, namespace, selector) in selected.take(MAX_WORKLOADS).collect::<Vec<_>>() {
+            // The problem only adds to a message, which stays true without it.
+            problems.insert(object.to_owned(), child.pod_problem(namespace, selector).await.ok().flatten());
+        }
+        Self(problems)
+    }
+
+    /// Returns true if no condition waits for a pod.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Adds the problem of the workload to a message.
+    pub fn explain(&self, object: &str, message: String) -> String {
+        match self.0.get(object) {
+            Some(Some(problem)) => format!("{message} ({problem})"),
+            _ => message,
+        }
+    }
+}
+
+/// Returns the workloads of the cluster's add-ons and pod network whose pods are not all Ready, each with the name of its add-on.
+pub fn unready_workloads<'a>(
+    cluster: &'a DevCluster,
+    view: &'a CachedState,
+) -> Vec<(&'a str, &'a ReleaseWorkload)> {
+    let Some(workloads) = view.release_workloads.known() else { return Vec::new() };
+    let addons = cluster.spec.addons.iter().map(|addon| (addon.name.as_str(), addon.release_namespace()));
+    let releases = pod_network::release(cluster.spec.cni.type_).into_iter().chain(addons);
+    releases
+        .flat_map(|(name, namespace)| {
+            unready(workloads, namespace, name).into_iter().map(move |found| (name, found))
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use seedbed_planner::Observed;
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::objects::new_cluster;
+
+    #[test]
+    fn unready_workloads_are_named_with_their_addon() {
+        let workload = |name: &str, namespace: &str| {
+            let annotations =
+                json!({"meta.helm.sh/release-name": name, "meta.helm.sh/release-namespace": namespace});
+            let metadata = json!({"namespace": namespace, "name": "controller", "annotations": annotations});
+            ReleaseWorkload::read("Deployment", &json!({"metadata": metadata})).unwrap()
+        };
+        let found =
+            [workload("metallb", "metallb"), workload("flannel", "kube-flannel"), workload("own", "default")];
+        let view =
+            CachedState { release_workloads: Observed::Known(found.to_vec()), ..CachedState::unknown("") };
+        let named = |cluster: &DevCluster| -> Vec<String> {
+            unready_workloads(cluster, &view)
+                .iter()
+                .map(|(addon, found)| format!("{addon}: {found}"))
+                .collect()
+        };
+        let mut cluster = new_cluster();
+        cluster.spec.addons = serde_json::from_value(json!([{"name": "metallb"}])).unwrap();
+        let metallb = "metallb: Deployment metallb/controller has 0 of 1 replicas";
+        assert_eq!(named(&cluster), [metallb]);
+        cluster.spec.cni = serde_json::from_value(json!({"type": "Flannel"})).unwrap();
+        let flannel = "flannel: Deployment kube-flannel/controller has 0 of 1 replicas";
+        assert_eq!(named(&cluster), [flannel, metallb]);
+    }
+}

@@ -1,0 +1,196 @@
+//! Validates what the schema of a `DevCluster` cannot check.
+
+use std::net::Ipv4Addr;
+
+use ipnet::Ipv4Net;
+use kube::ResourceExt;
+use seedbed_crds::conditions::Reason;
+use seedbed_crds::{DevCluster, DevClusterSpec, HypervisorHost, LocalReference};
+use seedbed_planner::cluster::SpecError;
+use seedbed_planner::{ipam, names};
+
+use super::observe::used_cidrs;
+use super::scope::ClusterScope;
+use crate::cache::ObjectCaches;
+use crate::error::ReconcileError;
+use crate::kube_ext::metadata;
+use crate::reconcile::ControllerContext;
+use crate::reconcile::file_contents::Files;
+use crate::render::ClusterPlan;
+use crate::resources::cluster::is_initialized;
+use crate::resources::{release, timing_profile};
+
+/// Returns the first error, or else warnings about settings that only a cluster which already runs may have.
+pub async fn validate(
+    scope: &ClusterScope,
+    files: &Files,
+    ctx: &ControllerContext,
+) -> Result<Result<Vec<String>, SpecError>, ReconcileError> {
+    let spec = &scope.cluster.spec;
+    let problem = |reason, message: String| Ok(Err(SpecError { reason, message }));
+    let Some((host, _)) = &scope.host else {
+        let message = format!(
+            "spec.hostRef: no HypervisorHost named {} exists: create it, or reference an existing one",
+            spec.host_ref.name
+        );
+        return problem(Reason::HostNotFound, message);
+    };
+    if host.spec.simulated.is_some() && spec.control_plane.replicas > 1 {
+        let message = format!(
+            "spec.controlPlane.replicas: found {}, expected 1 on simulated host {}, which has no etcd",
+            spec.control_plane.replicas,
+            host.name_any()
+        );
+        return problem(Reason::InvalidSpec, message);
+    }
+    if let Some((reason, message)) = validate_release(spec, &ctx.caches) {
+        return problem(reason, message);
+    }
+    let validation =
+        ClusterPlan::new(&scope.cluster, timing_profile::for_cluster(&scope.cluster, host), &host.spec)
+            .and_then(|plan| plan.check().map(|conflicts| (plan, conflicts)));
+    let (plan, conflicts) = match validation {
+        Ok(valid) => valid,
+        Err(error) => return problem(error.reason(), error.to_string()),
+    };
+    if let Some((reason, message)) = validate_cidrs(scope, host, &plan, ctx).await? {
+        return problem(reason, message);
+    }
+    if let Err(message) = &files.contents {
+        return problem(Reason::SecretNotFound, message.clone());
+    }
+    // Patches and the endpoint cannot be changed once the cluster runs, so an error would stop it for good.
+    let is_running = is_initialized(&scope.cluster, scope.allocations());
+    let mut warnings = Vec::from_iter(files.warning.clone());
+    for conflict in conflicts {
+        let is_tolerated = match conflict.needs_single_control_plane {
+            true if scope.desired_control_planes() == 1 => continue,
+            true => is_running && scope.control_planes().len() > 1,
+            false => is_running,
+        };
+        if !is_tolerated {
+            return problem(Reason::InvalidPatch, conflict.to_string());
+        }
+        warnings.push(conflict.to_string());
+    }
+    match endpoint_conflict(&scope.cluster, &ctx.caches) {
+        Some(message) if !is_running => problem(Reason::NameConflict, message),
+        conflict => Ok(Ok(warnings.into_iter().chain(conflict).collect())),
+    }
+}
+
+/// Returns the problem if `spec.controlPlaneEndpoint` belongs to another cluster. Of two clusters, the older one keeps it.
+fn endpoint_conflict(cluster: &DevCluster, caches: &ObjectCaches) -> Option<String> {
+    let endpoint = cluster.spec.control_plane_endpoint.as_ref()?;
+    let (namespace, name) = (metadata::namespace(cluster), metadata::name(cluster));
+    let is_in = |zone: &str| format!(".{endpoint}").ends_with(&format!(".{zone}"));
+    let own = [names::dns_zone(&namespace, &name), names::ingress_domain(&namespace, &name)];
+    if (is_in("seedbed") || is_in(names::INGRESS_ZONE)) && !own.iter().any(|zone| is_in(zone)) {
+        return Some(format!(
+            "spec.controlPlaneEndpoint: {endpoint} is among the names of other clusters: create the cluster with another one, such as api.{}",
+            own[1]
+        ));
+    }
+    let rank = |cluster: &DevCluster| {
+        (!is_initialized(cluster, None), cluster.creation_timestamp(), metadata::describe(cluster))
+    };
+    let clusters = caches.clusters.state();
+    let owner = clusters.iter().filter_map(|other| other.0.as_ref().ok()).find(|other| {
+        // Hosts can use the same private addresses.
+        let is_same_place =
+            endpoint.parse::<Ipv4Addr>().is_err() || other.spec.host_ref == cluster.spec.host_ref;
+        other.spec.control_plane_endpoint.as_ref() == Some(endpoint)
+            && is_same_place
+            && other.uid() != cluster.uid()
+            && rank(other) < rank(cluster)
+    })?;
+    Some(format!(
+        "spec.controlPlaneEndpoint: {endpoint} is the endpoint of {}: delete one of the two, or create this cluster with another endpoint",
+        metadata::describe(owner)
+    ))
+}
+
+/// Returns the problem if no release has the cluster's version, or if the cluster cannot use its `releaseRef`.
+fn validate_release(spec: &DevClusterSpec, caches: &ObjectCaches) -> Option<(Reason, String)> {
+    let version = &spec.version;
+    if let Some(LocalReference { name }) = &spec.release_ref {
+        let Some(release) = caches.release(name) else {
+            let message = format!(
+                "spec.releaseRef: no KubernetesRelease named {name} exists: create it, reference an existing one, or remove the field to use any release of {version}"
+            );
+            return Some((Reason::ReleaseNotFound, message));
+        };
+        let mismatch = release::mismatch(&release, version)?;
+        let message = format!(
+            "spec.releaseRef: KubernetesRelease {name} {mismatch}: reference a matching one, or remove the field to use any release of {version}"
+        );
+        return Some((Reason::InvalidSpec, message));
+    }
+    let known = caches.release_versions();
+    if known.contains(version) {
+        return None;
+    }
+    let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
+    let message = format!(
+        "spec.version: no KubernetesRelease has version {version}, found: {known}; create it, or choose one of these"
+    );
+    Some((Reason::ReleaseNotFound, message))
+}
+
+/// Returns the problem if the CIDRs overlap those of the host, or if the host has none left. An unreachable
+/// host is not a problem.
+async fn validate_cidrs(
+    scope: &ClusterScope,
+    host: &HypervisorHost,
+    plan: &ClusterPlan,
+    ctx: &ControllerContext,
+) -> Result<Option<(Reason, String)>, ReconcileError> {
+    let network = &scope.cluster.spec.network;
+    let parse = |text: &str| text.parse::<Ipv4Net>().ok();
+    let Some(pool) = parse(&host.spec.node_address_range) else {
+        return Ok(None);
+    };
+    let requested = network.node_cidr.as_deref().and_then(parse);
+    if requested.is_none() {
+        for (field, cidr) in [("podCIDR", Some(plan.pod_cidr)), ("serviceCIDR", parse(&network.service_cidr))]
+        {
+            if let Some(cidr) = cidr.filter(|cidr| ipam::overlaps(cidr, &pool)) {
+                let message = format!(
+                    "spec.network.{field} {cidr} overlaps nodeAddressRange {pool} of the host, which contains the addresses of machines: choose another CIDR, or set spec.network.nodeCIDR"
+                );
+                return Ok(Some((Reason::CIDRInUse, message)));
+            }
+        }
+    }
+    let allocated = scope.stored.as_ref().map(|s| s.allocations.node_cidr);
+    if allocated.is_some_and(|allocated| requested.is_none_or(|requested| requested == allocated)) {
+        return Ok(None);
+    }
+    let is_simulated = host.spec.simulated.is_some();
+    if let Some(requested) = requested.filter(|cidr| cidr.network().is_loopback() != is_simulated) {
+        let expected = if is_simulated { "within" } else { "outside of" };
+        let message = format!(
+            "spec.network.nodeCIDR: found {requested}, expected a range {expected} 127.0.0.0/8 for the machines of host {}: choose another CIDR, or omit nodeCIDR to get a free one",
+            host.name_any()
+        );
+        return Ok(Some((Reason::InvalidSpec, message)));
+    }
+    let mut host_cidrs = ctx.cluster_state.node_cidrs.lock(&host.name_any()).await;
+    let used = match used_cidrs(scope, &mut host_cidrs, ctx).await {
+        Ok(used) => used,
+        Err(ReconcileError::Host(_)) => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    let name = host.name_any();
+    Ok(match requested {
+        Some(requested) => used.iter().find(|used| ipam::overlaps(used, &requested)).map(|used| {
+            let message = format!("spec.network.nodeCIDR {requested} overlaps {used}, which is in use on host {name}: choose another CIDR, or omit nodeCIDR to get a free one");
+            (Reason::CIDRInUse, message)
+        }),
+        None if ipam::next_free_subnet(&pool, &used).is_none() => {
+            let message = format!("no /{} is free in nodeAddressRange {pool} of HypervisorHost {name}: delete clusters, or set a larger nodeAddressRange", ipam::NODE_PREFIX_LEN);
+            Some((Reason::AddressesExhausted, message))
+        }
+        None => None,
+    })
+}
