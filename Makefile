@@ -1,6 +1,6 @@
 # Commands for users and developers. `make help` lists them.
 #
-# All commands of the group "Use Seedbed" take INSTANCE=name, so that one machine can run several seed clusters. docs/install.md explains
+# All commands of the group "Use Seedbed" take INSTANCE=name, so that one machine can run several seed clusters. docs/instances.md explains
 # the other variables.
 
 SHELL := /bin/bash
@@ -92,15 +92,14 @@ e2e-host: ## Install and use the package on an emulated Debian 13 laptop (more t
 
 SEEDS ?= 1000
 FROM ?= 0
-# simulate, simulation-test and mutation-test share one build: a mutation has no effect until a test enables it.
-IN_SIM := --quiet --locked --profile sim --package seedbed-simulation --features mutations
+IN_SIM := --quiet --locked --profile sim --package seedbed-simulation
 SIMULATE := $(or $(CARGO_TARGET_DIR),target)/sim/seedbed-sim
 .PHONY: simulate
 simulate: ## Run the operator in a simulation with injected faults (SEEDS=1000 FROM=0, or FROM=7 VERBOSE=1 for one run)
 	@cargo build $(IN_SIM) --bin seedbed-sim
 	@$(SIMULATE) $(if $(call enabled,VERBOSE),one $(FROM) --script --log --operator-log,run --seeds $(SEEDS) --from $(FROM))
 
-# Builds the programs that simulate, simulation-test and mutation-test run.
+# Builds the programs that simulate and simulation-test run.
 .PHONY: simulator
 simulator:
 	@cargo build $(IN_SIM) --bin seedbed-sim --tests
@@ -111,16 +110,17 @@ simulation-test: ## Run the simulation's scenarios: crash matrix, upgrade matrix
 
 .PHONY: mutation-test
 mutation-test: ## Enable known bugs one by one, and check that the simulation finds each
-	@cargo test $(IN_SIM) --test mutations -- --ignored
+	@hack/mutation-test
 
 .PHONY: fmt
 fmt: ## Format the source code
 	@cargo fmt --all
 
 .PHONY: lint
-lint: ## Check formatting and layers, and run clippy
+lint: ## Check formatting, layers and import cycles, and run clippy
 	@cargo fmt --all --check
 	@hack/check-layers
+	@hack/check-cycles
 	@cargo clippy --workspace --all-targets --locked -- -D warnings
 
 .PHONY: generate

@@ -24,7 +24,7 @@ log:
 # Maximum number of concurrent reconciles per kind.
 concurrency: 16
 
-# The operator uses 75 MB of memory with 100 clusters and 274 MB with 1000 (docs/scale.md).
+# The operator uses 75 MB of memory with 100 clusters and 274 MB with 1000 (docs/measurements.md).
 resources:
   requests: {cpu: 50m, memory: 128Mi}
   limits: {memory: 512Mi}

@@ -25,7 +25,6 @@ impl Key {
         format!("{}/{}", self.namespace, self.name)
     }
 
-    /// Returns the name of a cluster's context.
     pub(crate) fn context(&self) -> String {
         format!("{}-{}", self.namespace, self.name)
     }

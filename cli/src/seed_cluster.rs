@@ -50,7 +50,6 @@ pub(crate) struct SeedCluster {
     pub(crate) instance: Option<Instance>,
     /// The host and port of the API server.
     pub(crate) address: String,
-    /// The value of `--namespace`.
     namespace: Option<String>,
 }
 
@@ -86,12 +85,10 @@ impl SeedCluster {
         Self { namespace: None, ..self.clone() }
     }
 
-    /// Returns the namespace of an object that the user names.
     pub(crate) fn namespace(&self) -> &str {
         self.namespace.as_deref().unwrap_or(self.client.default_namespace())
     }
 
-    /// Returns the API for objects that the user names.
     pub(crate) fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), self.namespace())
     }

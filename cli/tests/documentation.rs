@@ -1,4 +1,4 @@
-//! Checks the commands in the documentation and in messages.
+//! Checks the links of the documentation, and the commands in it and in messages.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::{
@@ -79,6 +79,65 @@ fn examples_configure_the_kernel_with_files() {
             let mut commands = rest.lines().take(1).chain(rest.lines().skip(1).take_while(is_entry));
             let found = commands.find(|line| line.contains("sysctl ") || line.contains("modprobe "));
             assert_eq!(found, None, "{}", file.display());
+        }
+    }
+}
+
+fn pages() -> Vec<(PathBuf, String)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let all = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "images/README.md", "docs"];
+    let files = all.iter().flat_map(|path| read(root.join(path)));
+    files.filter(|(path, _)| path.extension().is_some_and(|extension| extension == "md")).collect()
+}
+
+/// Returns the lines outside of code blocks.
+fn prose(page: &str) -> impl Iterator<Item = &str> {
+    page.split("```").step_by(2).flat_map(str::lines)
+}
+
+/// Returns the anchors that GitHub gives the headings.
+fn anchors(page: &str) -> Vec<String> {
+    let headings = prose(page).filter(|line| line.starts_with('#'));
+    let anchor = |heading: &str| {
+        let text = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        text.chars().filter(|c| c.is_alphanumeric() || "-_".contains(*c)).collect()
+    };
+    headings.map(anchor).collect()
+}
+
+#[test]
+fn links_lead_to_files_and_headings() {
+    let (mut checked, mut broken) = (0, Vec::new());
+    for (file, page) in pages() {
+        let text: String = prose(&page).flat_map(|line| line.split('`').step_by(2)).collect();
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if path.is_empty() { file.clone() } else { file.with_file_name(path) };
+            let has_anchor = || anchors(&fs::read_to_string(&target).unwrap()).contains(&anchor.to_owned());
+            checked += 1;
+            if !(target.exists() && (anchor.is_empty() || has_anchor())) {
+                broken.push(format!("{}: {link}", file.display()));
+            }
+        }
+    }
+    assert!(
+        checked > 100 && broken.is_empty(),
+        "of {checked} links, these are broken:\n{}",
+        broken.join("\n")
+    );
+}
+
+#[test]
+fn source_files_that_pages_name_exist() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    for (file, page) in pages() {
+        let code = prose(&page).flat_map(|line| line.split('`').skip(1).step_by(2));
+        let tops = ["operator/", "seed/src", "cli/", "crds/", "simulator/", "hack/"];
+        for path in
+            code.filter(|code| tops.iter().any(|top| code.starts_with(top)) && !code.contains([' ', '*']))
+        {
+            assert!(root.join(path).exists(), "{}: {path}", file.display());
         }
     }
 }

@@ -1,4 +1,4 @@
-# A cluster with most settings. Those that devcluster.yaml does not have are optional. docs/using.md explains them.
+# A cluster with most settings. Those that devcluster.yaml does not have are optional. docs/reference/api.md explains them.
 apiVersion: v1
 kind: Secret
 metadata: {name: full-example, namespace: default}

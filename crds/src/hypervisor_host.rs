@@ -148,16 +148,6 @@ impl HypervisorHostSpec {
             None => "simulated",
         }
     }
-
-    /// Returns true if QEMU emulates the guests' processors.
-    pub fn is_emulated(&self) -> bool {
-        self.libvirt.as_ref().is_some_and(|libvirt| libvirt.domain_type == DomainType::Qemu)
-    }
-
-    /// Returns true if the host's machines are containers, which share its kernel.
-    pub fn has_containers(&self) -> bool {
-        self.libvirt.as_ref().is_some_and(|libvirt| libvirt.domain_type == DomainType::Lxc)
-    }
 }
 
 /// The registry to which users of a host push their images.

@@ -4,6 +4,9 @@
 //! can express (patterns, ranges, CEL rules). The operator validates everything that depends on other
 //! objects, and reports it in a condition. [`conditions`] lists the reasons.
 
+// The comments become the descriptions of the fields.
+#![warn(missing_docs)]
+
 mod addon;
 mod cidr;
 mod cluster_upgrade;
@@ -47,6 +50,11 @@ pub use hypervisor_host::{
     DomainType, HostResources, HypervisorHost, HypervisorHostSpec, HypervisorHostStatus, LibvirtHost,
     LocalRegistryHosting, MAX_IMAGES, OrphanPolicy, OrphanedResource, SimulatedDurations, SimulatedHost,
 };
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
+    CustomResourceDefinition, JSON, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
+};
+pub use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::CustomResourceExt;
 pub use kubernetes_release::{
     Architecture, Artifact, ContainerImage, GuestImage, KubernetesRelease, KubernetesReleaseSpec,
     KubernetesReleaseStatus, ReleaseComponents, ReleaseHostStatus,
@@ -58,12 +66,6 @@ pub use upgrade_checks::{
     CheckJobStatus, HttpGetCheck, HttpScheme, JobCheck, JobTemplate, JobTemplateMetadata, PodRestarts,
     RequestCounts, ServiceTarget, SoakBaseline, UpgradeCheck,
 };
-
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
-    CustomResourceDefinition, JSON, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
-};
-pub use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::CustomResourceExt;
 
 /// Returns all custom resource definitions, as they are installed.
 pub fn crds() -> Vec<CustomResourceDefinition> {

@@ -24,16 +24,10 @@ pub enum ReconcileError {
     },
     /// The object was changed after it was read. Nothing was written; the next reconcile reads it again.
     #[error("{object}: changed by another client since it was read; nothing was written, it is read again")]
-    Conflict {
-        /// The object.
-        object: String,
-    },
+    Conflict { object: String },
     /// The object no longer exists.
     #[error("{object}: deleted in the meantime; nothing was written")]
-    Gone {
-        /// The object.
-        object: String,
-    },
+    Gone { object: String },
     /// A call to a host failed.
     #[error(transparent)]
     Host(#[from] HypervisorError),
@@ -125,7 +119,6 @@ impl ReconcileError {
         }
     }
 
-    /// Creates the error of a step.
     pub fn step(kind: StepKind, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self::Step { kind, source: source.into() }
     }

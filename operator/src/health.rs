@@ -1,8 +1,10 @@
 //! State of the health checks `/livez` and `/readyz`.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 use crate::runtime::Clock;
 
@@ -12,7 +14,6 @@ const MAX_RECONCILE_DURATION: Duration = Duration::from_mins(10);
 /// at most ten.
 const MAX_ELECTION_PAUSE: Duration = Duration::from_mins(1);
 
-/// Role of this instance of the operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// The instance connects to the API server and checks the CRDs.
@@ -25,7 +26,6 @@ pub enum Role {
     Stopping,
 }
 
-/// State of the health checks.
 #[derive(Debug)]
 pub struct Health {
     clock: Arc<dyn Clock>,
@@ -57,7 +57,6 @@ impl Health {
         Self { clock, state: Mutex::new(state) }
     }
 
-    /// Sets the role of this instance.
     pub fn set_role(&self, role: Role) {
         self.lock().role = role;
     }
@@ -120,8 +119,8 @@ impl Health {
         }
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, State> {
+        self.state.lock()
     }
 }
 

@@ -16,6 +16,7 @@
 //! - [`runtime`]: clock, randomness, tasks and collections
 
 pub mod cache;
+mod capabilities;
 pub mod child;
 pub mod cluster_state;
 pub mod controllers;

@@ -21,7 +21,6 @@ pub enum Error {
     /// A program could not be started.
     #[error("failed to start {program}: {source}; `kubectl seedbed doctor` names missing programs")]
     Start {
-        /// The program.
         program: String,
         /// The operating system's error.
         #[source]
@@ -42,7 +41,6 @@ pub enum Error {
     /// An argument, or something on the machine, is not as expected.
     #[error("{what}: found {found}, expected {expected}")]
     Unexpected {
-        /// What was checked.
         what: String,
         /// What was found.
         found: String,
@@ -58,7 +56,6 @@ pub enum Error {
         timeout: Duration,
         /// The last state.
         found: String,
-        /// The log to read.
         log: PathBuf,
     },
     /// A removal was not complete.

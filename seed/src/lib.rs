@@ -14,70 +14,39 @@
 //!
 //! Processes are identified by pid files that contain the process's start time, never by their names.
 
-mod boot;
-mod cgroups;
-mod command;
-mod containers;
-mod control_plane;
-mod credentials;
-mod directory;
-pub mod dns;
-mod down;
+mod components;
 mod error;
-mod field_owners;
-mod files;
-mod firewall;
-mod host;
-mod hosts_file;
-pub mod image_names;
-mod images;
-mod inbound;
-mod ingress_ca;
 mod instance;
-mod isolation;
-pub mod kubeconfig;
-mod kubectl;
-mod kvm;
-mod libvirt;
-mod libvirt_cleanup;
-mod log;
-mod machine_network;
-mod machines;
-mod manifests;
-mod namespace;
-mod outbound;
-mod port_forward;
-mod process;
-mod programs;
+mod lifecycle;
+mod network;
 mod progress;
-mod registry;
-mod registry_cache;
-mod releases;
-mod retained;
-mod simulator;
-mod slots;
-mod start;
-mod status;
-mod stop;
 mod supervisor;
-mod up;
+mod system;
 
 #[cfg(test)]
 mod testing;
 
-pub use self::{
-    credentials::{OPERATOR_USER, SEED_CONTEXT},
-    down::DownOptions,
+pub use crate::{
+    components::{
+        image_names,
+        manifests::{LOCAL_HOST, SYSTEM_NAMESPACE},
+        simulator::SIMULATOR_UNIT,
+    },
     error::{Error, Result},
-    host::installed_registry,
-    instance::{DEFAULT_NAME, DEFAULT_ROOT, Instance, LibvirtMode, Settings},
-    kubectl::{Kubectl, Manifest},
-    machines::{MachineChoice, MachineType},
-    manifests::{LOCAL_HOST, SYSTEM_NAMESPACE},
-    process::ProcessId,
+    instance::{
+        DEFAULT_NAME, DEFAULT_ROOT, Instance, LibvirtMode, Settings,
+        credentials::{OPERATOR_USER, SEED_CONTEXT},
+        kubeconfig,
+        kubectl::{Kubectl, Manifest},
+        machines::{MachineChoice, MachineType},
+        slots::address_ranges,
+    },
+    lifecycle::{
+        down::DownOptions,
+        up::{LocalCluster, OPERATOR_UNIT, UpOptions},
+    },
+    network::dns,
     progress::{NoProgress, Outcome, ProgressReporter},
-    simulator::SIMULATOR_UNIT,
-    slots::address_ranges,
     supervisor::supervise,
-    up::{LocalCluster, OPERATOR_UNIT, UpOptions},
+    system::{host::installed_registry, process::ProcessId},
 };

@@ -1,6 +1,5 @@
 //! Reports the progress of `up` and `down`.
 
-/// The result of a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The step changed something.

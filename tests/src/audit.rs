@@ -46,7 +46,6 @@ impl Entry {
     }
 }
 
-/// Returns all requests of a user.
 pub fn requests_of(log: &Path, user: &str) -> Vec<Entry> {
     let text = fs::read_to_string(log).unwrap_or_else(|error| panic!("{}: {error}", log.display()));
     text.lines().filter_map(Entry::parse).filter(|entry| entry.user == user).collect()

@@ -8,7 +8,6 @@ use crate::{Objects, TestEnvironment};
 
 type Body = Box<dyn FnOnce(TestContext) -> Pin<Box<dyn Future<Output = ()>>> + Send>;
 
-/// A test case with its name.
 pub struct Case {
     pub(crate) name: String,
     pub(crate) ignored: bool,
@@ -16,7 +15,6 @@ pub struct Case {
 }
 
 impl Case {
-    /// Creates a case.
     pub fn new<F>(name: impl Into<String>, body: impl FnOnce(TestContext) -> F + Send + 'static) -> Self
     where
         F: Future<Output = ()> + 'static,

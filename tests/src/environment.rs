@@ -21,7 +21,6 @@ use crate::{TIMEOUT, eventually, repository_root};
 pub struct Programs {
     /// Cargo's target directory.
     pub target: PathBuf,
-    /// The operator.
     pub operator: PathBuf,
     /// `kubectl-seedbed`, which also runs the supervisor.
     pub supervisor: PathBuf,
@@ -77,7 +76,6 @@ fn build_release(with_guest_image: bool) -> PathBuf {
     PathBuf::from(String::from_utf8(output.stdout).unwrap().trim())
 }
 
-/// Options of a test environment.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EnvironmentOptions {
     /// Creates the `HypervisorHost` and the `KubernetesRelease` for clusters of these machines.
@@ -95,7 +93,6 @@ pub const OPERATOR_LOG_FILTER: &str = "info,seedbed_operator=debug";
 
 /// The seed cluster of this test program, with the operator and a libvirtd.
 pub struct TestEnvironment {
-    /// The seed cluster.
     pub seed_cluster: LocalCluster,
     /// The programs that the environment runs.
     pub programs: Programs,
@@ -215,7 +212,6 @@ impl TestEnvironment {
         self.instance().up(&self.options, &mut NoProgress).unwrap();
     }
 
-    /// Returns the instance of the seed cluster.
     pub fn instance(&self) -> &Instance {
         &self.seed_cluster.instance
     }
@@ -266,12 +262,10 @@ impl TestEnvironment {
         run_command(self.seed_cluster.kubectl().command().args(arguments).arg("-f").arg(path))
     }
 
-    /// Returns true if the machines of the child clusters are containers.
     pub fn has_container_machines(&self) -> bool {
         self.options.machines == Some(MachineType::Container)
     }
 
-    /// Returns the libvirt URI for the machines of the child clusters.
     pub fn libvirt_uri(&self) -> &'static str {
         self.seed_cluster.settings.libvirt_uri()
     }
@@ -310,7 +304,6 @@ impl TestEnvironment {
 
 static MANIFESTS: std::sync::atomic::AtomicUsize = std::sync::atomic::AtomicUsize::new(0);
 
-/// Returns a client for this kubeconfig.
 pub async fn client(kubeconfig: Kubeconfig) -> Client {
     let mut config =
         kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await.unwrap();

@@ -5,9 +5,10 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::{Objects, TIMEOUT, TestContext, TestEnvironment};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+
+use crate::{Objects, TIMEOUT, TestContext, TestEnvironment};
 
 /// The Kubernetes version of the clusters.
 pub const VERSION: &str = "v1.35.4";

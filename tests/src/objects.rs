@@ -7,14 +7,12 @@ use serde_json::{Value, json};
 
 use crate::{eventually, eventually_within};
 
-/// A condition of an object's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     /// `True`, `False` or `Unknown`.
     pub status: String,
     /// The reason, in one word.
     pub reason: String,
-    /// The message for users.
     pub message: String,
     /// The generation of the spec for which the condition was set.
     pub observed_generation: i64,
@@ -23,9 +21,7 @@ pub struct Condition {
 /// The objects of one namespace, and cluster-scoped objects.
 #[derive(Clone)]
 pub struct Objects {
-    /// The client for the API server.
     pub client: Client,
-    /// The namespace.
     pub namespace: String,
 }
 
@@ -60,7 +56,6 @@ fn resource_of(kind: &str) -> (&'static str, &'static str, &'static str, bool) {
 }
 
 impl Objects {
-    /// Returns the objects of a namespace.
     pub fn new(client: Client, namespace: &str) -> Self {
         Self { client, namespace: namespace.to_owned() }
     }
@@ -199,7 +194,6 @@ fn to_json(result: kube::Result<DynamicObject>) -> Result<Value, String> {
     }
 }
 
-/// Returns the condition of a type.
 pub fn condition(object: &Value, type_: &str) -> Option<Condition> {
     let conditions = object["status"]["conditions"].as_array()?;
     let found = conditions.iter().find(|c| c["type"] == type_)?;

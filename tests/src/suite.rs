@@ -18,7 +18,6 @@ pub fn repository_root() -> &'static Path {
 pub struct Suite {
     /// Prefix of the instance's name, and name of the folder for the logs of a failed run.
     pub name: &'static str,
-    /// Options of the environment.
     pub options: EnvironmentOptions,
     /// Number of cases that run at the same time.
     pub threads: usize,

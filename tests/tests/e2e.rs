@@ -1,6 +1,6 @@
 //! End-to-end tests: one cluster from the sample in `config/samples`, on real machines.
 //!
-//! `SEEDBED_REAL` selects the cases. They run one after another and share the cluster:
+//! `SEEDBED_E2E_SUITE` selects the cases. They run one after another and share the cluster:
 //!
 //! - `short` (`make test`): one run of each main path, on container machines;
 //! - `containers` (`make e2e`): all cases for container machines except upgrades, and one emulated virtual machine;
@@ -79,10 +79,10 @@ macro_rules! cases {
 }
 
 fn main() -> ExitCode {
-    let mode = std::env::var("SEEDBED_REAL").unwrap_or_default();
+    let mode = std::env::var("SEEDBED_E2E_SUITE").unwrap_or_default();
     let mode = mode.as_str();
     if ![SHORT, CONTAINERS, LONG, UPGRADE].contains(&mode) {
-        println!("SKIPPED: SEEDBED_REAL is not set to `short`, `containers`, `long` or `upgrade`");
+        println!("SKIPPED: SEEDBED_E2E_SUITE is not set to `short`, `containers`, `long` or `upgrade`");
     }
     let cases = cases! { mode;
         [SHORT, CONTAINERS, LONG] "hypervisor: passes the conformance suite" => hypervisor::passes_conformance_suite,

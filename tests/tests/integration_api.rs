@@ -10,6 +10,8 @@ mod addon_script;
 mod apiserver_conformance;
 #[path = "api/defaults.rs"]
 mod defaults;
+#[path = "api/documentation.rs"]
+mod documentation;
 #[path = "api/kubectl_output.rs"]
 mod kubectl_output;
 #[path = "api/recoverable_errors.rs"]
@@ -26,6 +28,7 @@ use seedbed_tests::{EnvironmentOptions, Suite};
 fn main() -> ExitCode {
     let mut cases = validation::cases();
     cases.extend(defaults::cases());
+    cases.extend(documentation::cases());
     cases.extend(kubectl_output::cases());
     cases.extend(recoverable_errors::cases());
     cases.extend(refusals::cases());

@@ -77,7 +77,6 @@ impl Change {
     }
 }
 
-/// Returns an error that lists the nodes that exist.
 fn unknown_node(node: String, machines: &[DevMachine]) -> Error {
     let names: Vec<String> = machines.iter().map(|machine| Key::of(machine).qualified()).collect();
     let expected = match names.as_slice() {

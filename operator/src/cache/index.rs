@@ -4,13 +4,13 @@
 //! objects.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Resource, ResourceExt};
+use parking_lot::Mutex;
 
-/// Namespace and name of an object.
 pub type NamespacedName = (String, String);
 
 /// Objects of one kind by the keys of what they reference. Clones share the same index.
@@ -55,12 +55,12 @@ impl Index {
         let Ok(object) = &object.0 else { return };
         let name = (object.namespace().unwrap_or_default(), object.name_any());
         let keys = if exists { index_keys(object) } else { Vec::new() };
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).set(name, keys);
+        self.0.lock().set(name, keys);
     }
 
     /// Returns the objects with that key, sorted.
     pub fn get(&self, key: &str) -> Vec<NamespacedName> {
-        let entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let entries = self.0.lock();
         let found = entries.objects.get(key);
         found.map(|objects| objects.iter().cloned().collect()).unwrap_or_default()
     }
@@ -81,7 +81,6 @@ pub fn pool_key(namespace: &str, name: &str) -> String {
     format!("pool/{namespace}/{name}")
 }
 
-/// Returns the key of objects on the host.
 pub fn host_key(name: &str) -> String {
     format!("host/{name}")
 }

@@ -7,31 +7,25 @@ pub mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use index::{Index, cluster_key, host_key, pool_key, release_key};
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Client, Resource, ResourceExt};
 use seedbed_crds::{
     ClusterUpgrade, DevCluster, DevMachine, HypervisorHost, KubernetesRelease, LocalReference, NodePool,
 };
+use watch::SharedWatch;
 
 use crate::error::{ReconcileError, StepKind};
 use crate::health::Health;
 use crate::kube_ext::metadata;
 use crate::resources::{release, upgrade};
-use index::{Index, cluster_key, host_key, pool_key, release_key};
-use watch::SharedWatch;
 
-/// The watches of all kinds.
 pub struct SharedWatches {
-    /// All clusters, by their host.
     pub clusters: SharedWatch<DevCluster>,
-    /// All pools, by their cluster.
     pub pools: SharedWatch<NodePool>,
-    /// All machines, by their cluster, pool and host.
     pub machines: SharedWatch<DevMachine>,
-    /// All hosts.
     pub hosts: SharedWatch<HypervisorHost>,
-    /// All releases.
     pub releases: SharedWatch<KubernetesRelease>,
     /// All upgrades, by their cluster and the version of their target.
     pub upgrades: SharedWatch<ClusterUpgrade>,
@@ -78,23 +72,14 @@ fn upgrade_index_keys(upgrade: &ClusterUpgrade) -> Vec<String> {
 
 /// The caches of all kinds, with lookups across kinds. An object that does not match its schema is skipped.
 pub struct ObjectCaches {
-    /// All clusters.
     pub clusters: Store<DeserializeGuard<DevCluster>>,
-    /// All pools.
     pub pools: Store<DeserializeGuard<NodePool>>,
-    /// All machines.
     pub machines: Store<DeserializeGuard<DevMachine>>,
-    /// All hosts.
     pub hosts: Store<DeserializeGuard<HypervisorHost>>,
-    /// All releases.
     pub releases: Store<DeserializeGuard<KubernetesRelease>>,
-    /// All upgrades.
     pub upgrades: Store<DeserializeGuard<ClusterUpgrade>>,
-    /// Clusters by their host.
     pub cluster_index: Index,
-    /// Pools by their cluster.
     pub pool_index: Index,
-    /// Machines by their cluster, pool and host.
     pub machine_index: Index,
     /// Upgrades by their cluster and the version of their target.
     pub upgrade_index: Index,
@@ -148,27 +133,22 @@ impl ObjectCaches {
         self.synced.send_replace(all);
     }
 
-    /// Returns the cluster.
     pub fn cluster(&self, namespace: &str, name: &str) -> Option<DevCluster> {
         find(&self.clusters, Some(namespace), name)
     }
 
-    /// Returns the UID of the cluster.
     pub fn cluster_uid(&self, namespace: &str, name: &str) -> Option<String> {
         uid_of(&self.clusters, namespace, name)
     }
 
-    /// Returns the UID of the pool.
     pub fn pool_uid(&self, namespace: &str, name: &str) -> Option<String> {
         uid_of(&self.pools, namespace, name)
     }
 
-    /// Returns the UID of the machine.
     pub fn machine_uid(&self, namespace: &str, name: &str) -> Option<String> {
         uid_of(&self.machines, namespace, name)
     }
 
-    /// Returns true if the machine exists and runs on that host.
     pub fn runs_on_host(&self, namespace: &str, machine: &str, host: &str) -> bool {
         let reference = ObjectRef::new(machine).within(namespace);
         self.machines
@@ -176,22 +156,18 @@ impl ObjectCaches {
             .is_some_and(|machine| machine.0.as_ref().is_ok_and(|m| m.spec.host_ref.name == host))
     }
 
-    /// Returns the pool.
     pub fn pool(&self, namespace: &str, name: &str) -> Option<NodePool> {
         find(&self.pools, Some(namespace), name)
     }
 
-    /// Returns the host.
     pub fn host(&self, name: &str) -> Option<HypervisorHost> {
         find(&self.hosts, None, name)
     }
 
-    /// Returns all hosts.
     pub fn all_hosts(&self) -> Vec<HypervisorHost> {
         self.hosts.state().iter().filter_map(|h| h.0.as_ref().ok().cloned()).collect()
     }
 
-    /// Returns the release with that name.
     pub fn release(&self, name: &str) -> Option<KubernetesRelease> {
         find(&self.releases, None, name)
     }
@@ -233,7 +209,6 @@ impl ObjectCaches {
         self.machines_with_key(&key).filter(|machine| metadata::is_owned_by_pool(machine, &uid)).collect()
     }
 
-    /// Returns all machines on the host.
     pub fn machines_on_host(&self, host: &str) -> impl Iterator<Item = DevMachine> + use<'_> {
         self.machines_with_key(&host_key(host))
     }
@@ -243,7 +218,6 @@ impl ObjectCaches {
         names.filter_map(|(namespace, name)| find(&self.machines, Some(&namespace), &name))
     }
 
-    /// Returns all pools of the cluster.
     pub fn pools_of_cluster(&self, cluster: &DevCluster) -> Vec<NodePool> {
         let key = cluster_key(&metadata::namespace(cluster), &metadata::name(cluster));
         let names = self.pool_index.get(&key).into_iter();
@@ -263,7 +237,6 @@ impl ObjectCaches {
         pools.iter().flat_map(|pool| names_of(pool).map(|machine| (machine, pool.name_any()))).collect()
     }
 
-    /// Returns all upgrades that name the cluster.
     pub fn upgrades_of(
         &self,
         namespace: &str,

@@ -68,12 +68,10 @@ where
         (Self { store, changes, index }, run)
     }
 
-    /// Returns the cache.
     pub fn store(&self) -> Store<DeserializeGuard<K>> {
         self.store.clone()
     }
 
-    /// Returns the index of the cache.
     pub fn index(&self) -> Index {
         self.index.clone()
     }

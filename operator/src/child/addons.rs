@@ -24,7 +24,6 @@ use crate::child::nodes::CONTROL_PLANE_LABEL;
 use crate::child::{ChildClusterError, ClusterKey};
 use crate::kube_ext::list::for_each;
 
-/// The namespace of the Jobs.
 const NAMESPACE: &str = "kube-system";
 
 /// The image with Helm and the charts that Seedbed provides. `images/addons` builds it.
@@ -68,7 +67,6 @@ pub fn install_addon(
     job("install", &addon.name, revision, sequence, addon.release_namespace(), environment)
 }
 
-/// Returns the Job that removes the add-on.
 pub fn remove_addon(name: &str, sequence: u64, release_namespace: &str) -> JobRequest {
     job("remove", name, REMOVAL, sequence, release_namespace, Vec::new())
 }
@@ -129,7 +127,6 @@ fn job(
     JobRequest { namespace: NAMESPACE.to_owned(), name, owner_label: (ADDON_LABEL, addon.to_owned()), object }
 }
 
-/// A Job of an add-on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExistingAddonJob {
     /// What the Job does, and its state.

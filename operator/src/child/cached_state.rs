@@ -30,16 +30,15 @@ pub struct CachedState {
 }
 
 impl CachedState {
-    /// Creates a state in which every field is unknown for the same reason.
     pub fn unknown(reason: &str) -> Self {
         Self {
-            nodes: Observed::Unknown(reason.to_owned()),
+            nodes: Observed::unknown(reason),
             not_ready_since: BTreeMap::new(),
-            coredns: Observed::Unknown(reason.to_owned()),
-            network_policies: Observed::Unknown(reason.to_owned()),
-            unsupported_workloads: Observed::Unknown(reason.to_owned()),
-            release_workloads: Observed::Unknown(reason.to_owned()),
-            api_version: Observed::Unknown(reason.to_owned()),
+            coredns: Observed::unknown(reason),
+            network_policies: Observed::unknown(reason),
+            unsupported_workloads: Observed::unknown(reason),
+            release_workloads: Observed::unknown(reason),
+            api_version: Observed::unknown(reason),
         }
     }
 }
@@ -47,8 +46,6 @@ impl CachedState {
 /// Namespace and name of an object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectName {
-    /// Namespace of the object.
     pub namespace: String,
-    /// Name of the object.
     pub name: String,
 }

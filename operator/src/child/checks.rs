@@ -22,12 +22,9 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum length of a response body that is searched for an error of the API server.
 const MAX_STATUS_BYTES: usize = 4096;
 
-/// An existing Job of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckJobStatus {
-    /// Name of the check.
     pub check: String,
-    /// State of the Job.
     pub state: ChildJobState,
     /// Identifies the Job.
     pub job: JobRef,

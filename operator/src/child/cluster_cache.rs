@@ -1,13 +1,14 @@
 //! Caches one client and one set of watches for each child cluster.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::BoxStream;
 use kube::Client;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::child::kube_child_cluster::KubeChildCluster;
@@ -112,7 +113,7 @@ impl ChildClusters for ClusterCache {
         key: &ClusterKey,
         credentials: &ClusterCredentials,
     ) -> Result<Arc<dyn ChildCluster>, ChildClusterError> {
-        let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connections = self.connections.lock();
         if let Some(known) = connections.get(key).filter(|known| known.credentials == *credentials) {
             return Ok(known.cluster.clone());
         }
@@ -134,7 +135,7 @@ impl ChildClusters for ClusterCache {
     }
 
     fn disconnect(&self, key: &ClusterKey) {
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
+        self.connections.lock().remove(key);
     }
 
     fn triggers(&self) -> BoxStream<'static, ClusterKey> {

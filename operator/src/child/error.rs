@@ -9,7 +9,6 @@ pub enum ChildClusterError {
     /// The API server did not respond. The request may have been executed.
     #[error("cluster {cluster}: {operation}: the API server is unreachable: {message}")]
     Unreachable {
-        /// The child cluster.
         cluster: ClusterKey,
         /// The attempted operation.
         operation: String,
@@ -19,19 +18,16 @@ pub enum ChildClusterError {
     /// The API server rejected the request.
     #[error("cluster {cluster}: {operation}: {message}")]
     Refused {
-        /// The child cluster.
         cluster: ClusterKey,
         /// The attempted operation.
         operation: String,
         /// HTTP status of the response.
         code: u16,
-        /// The API server's message.
         message: String,
     },
     /// The object was changed after it was read. Nothing was written; the caller reads it again.
     #[error("cluster {cluster}: {operation}: the object was changed by another client at the same time")]
     Conflict {
-        /// The child cluster.
         cluster: ClusterKey,
         /// The attempted operation.
         operation: String,
@@ -39,7 +35,6 @@ pub enum ChildClusterError {
     /// The credentials or the endpoint are invalid. Nothing was sent.
     #[error("cluster {cluster}: {part} is invalid: {message}; nothing was sent")]
     InvalidCredentials {
-        /// The child cluster.
         cluster: ClusterKey,
         /// The invalid part of the credentials.
         part: String,
@@ -49,9 +44,7 @@ pub enum ChildClusterError {
     /// An object that kubeadm needs is incomplete.
     #[error("cluster {cluster}: {object} is incomplete: {message}")]
     IncompleteObject {
-        /// The child cluster.
         cluster: ClusterKey,
-        /// The object.
         object: String,
         /// What is missing, and what to do.
         message: String,

@@ -21,7 +21,6 @@ pub const PORT: u16 = 2379;
 const LIST: &str = "cluster/member/list";
 const REMOVE: &str = "cluster/member/remove";
 
-/// A client of a cluster's etcd.
 pub struct EtcdClient {
     key: ClusterKey,
     /// The clients of the members, by IP address.

@@ -14,23 +14,17 @@ use crate::child::{ChildClusterError, ClusterKey};
 use crate::kube_ext::list::PAGE_SIZE;
 use crate::kube_ext::response::status_code;
 
-/// A Job to create.
 #[derive(Debug, Clone, PartialEq)]
 pub struct JobRequest {
-    /// Namespace of the Job.
     pub namespace: String,
-    /// Name of the Job.
     pub name: String,
     /// Name and value of the label that identifies the operator's Job. Another Job with this name lacks it.
     pub owner_label: (&'static str, String),
-    /// The Job.
     pub object: Value,
 }
 
-/// An existing Job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobRef {
-    /// The namespace of the Job and its pods.
     pub namespace: String,
     name: String,
     uid: Option<String>,
@@ -142,7 +136,6 @@ fn pending(pod: &PodStatus) -> Option<String> {
     unscheduled.map(|c| &c.message).chain(waiting.map(|state| &state.message)).find_map(Clone::clone)
 }
 
-/// Reads the pods of the Job.
 pub(super) async fn pod_problems(
     client: &Client,
     cluster: &ClusterKey,

@@ -1,7 +1,7 @@
 //! A child cluster behind a real API server.
 
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Node};
 use kube::config::AuthInfo;
 use kube::{Api, Client, Config};
+use parking_lot::{Mutex, MutexGuard};
 use seedbed_crds::{HttpGetCheck, RequestCounts};
 use seedbed_pki::IssuedCertificate;
 use seedbed_pki::token::BootstrapToken;
@@ -50,7 +51,7 @@ impl KubeChildCluster {
     }
 
     fn state(&self) -> MutexGuard<'_, WatchState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn error(&self, operation: &str) -> impl FnOnce(kube::Error) -> ChildClusterError {

@@ -135,7 +135,6 @@ pub trait ChildCluster: Send + Sync + 'static {
         address: Ipv4Addr,
     ) -> Result<Option<ServingRequest>, ChildClusterError>;
 
-    /// Approves the request.
     async fn approve(&self, request: &ServingRequest) -> Result<(), ChildClusterError>;
 
     /// Describes one of the pods with these labels that is not Ready, if Kubernetes says why.
@@ -158,7 +157,6 @@ pub trait ChildCluster: Send + Sync + 'static {
     /// Reads the version and the emulation version of the API server.
     async fn api_server_version(&self) -> Result<ApiServerVersion, ChildClusterError>;
 
-    /// Lists the pods of the control plane.
     async fn control_plane_pods(&self) -> Observed<Vec<ControlPlanePod>>;
 
     /// Returns the number of requests that the API server has handled since it started. Takes up to a minute,

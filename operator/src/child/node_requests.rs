@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::Node;
-use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use serde_json::{Map, Value, json};
 
 use crate::child::{ChildClusterError, ClusterKey, nodes};
-use crate::kube_ext::FIELD_MANAGER;
-use crate::kube_ext::delete;
+use crate::kube_ext::{FIELD_MANAGER, delete};
 
 /// Annotation of a node with the comma-separated keys of the labels that the operator has set. The operator
 /// removes a listed label if it is no longer in the spec, and never touches other labels.
@@ -22,7 +20,6 @@ pub const CORDONED_BY_ANNOTATION: &str = "seedbed.dev/cordoned-by";
 /// The desired settings of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeSettings {
-    /// Labels of the node.
     pub labels: BTreeMap<String, String>,
     /// Whether the node is a control plane. kubeadm labels it only once, so a node that registers again lacks its role.
     pub is_control_plane: bool,
@@ -99,7 +96,6 @@ pub(super) async fn delete(
         .map_err(|error| ChildClusterError::new(cluster, format!("delete node {name}"), &error))
 }
 
-/// Reads the node from the API server.
 pub(super) async fn get(
     client: &Client,
     cluster: &ClusterKey,

@@ -50,7 +50,6 @@ pub fn pressure(node: &Node) -> Option<String> {
     described.reduce(|all, one| format!("{all}; {one}"))
 }
 
-/// Returns true if the node is cordoned.
 pub fn is_cordoned(node: &Node) -> bool {
     node.spec.as_ref().and_then(|s| s.unschedulable).unwrap_or(false)
 }

@@ -34,7 +34,6 @@ pub(super) async fn find(
     Ok(problem.map(|problem| format!("pod {}: {problem}", pod.name_any())))
 }
 
-/// Returns true if the pod is Ready.
 pub(super) fn is_ready(pod: &Pod) -> bool {
     let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
     conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")

@@ -4,9 +4,8 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::Eviction;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, Preconditions};
-use kube::ResourceExt;
 use kube::api::{ListParams, ObjectMeta, PostParams};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use serde_json::Value;
 
 use crate::child::{ChildClusterError, ClusterKey};
@@ -20,9 +19,7 @@ const MIRROR_ANNOTATION: &str = "kubernetes.io/config.mirror";
 /// A pod that can be evicted.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PodRef {
-    /// Namespace of the pod.
     pub namespace: String,
-    /// Name of the pod.
     pub name: String,
     /// UID of the pod. Another pod with the same name is not evicted.
     pub uid: String,
@@ -32,7 +29,6 @@ pub struct PodRef {
     pub finalizers: Vec<String>,
 }
 
-/// Result of an eviction request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EvictionResult {
     /// The pod is being deleted.

@@ -8,8 +8,7 @@ use kube::{Api, Client};
 use seedbed_pki::token::BootstrapToken;
 
 use crate::child::{ChildClusterError, ClusterKey};
-use crate::kube_ext::FIELD_MANAGER;
-use crate::kube_ext::delete;
+use crate::kube_ext::{FIELD_MANAGER, delete};
 
 /// Namespace of bootstrap tokens.
 const NAMESPACE: &str = "kube-system";

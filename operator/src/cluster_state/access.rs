@@ -2,9 +2,10 @@
 
 use std::collections::HashMap;
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use seedbed_crds::DevCluster;
 use seedbed_pki::{CertificateAuthority, IssuedCertificate, Lifetime};
 use seedbed_planner::allocation::Allocations;
@@ -15,7 +16,7 @@ use crate::cluster_state::ClusterState;
 use crate::cluster_state::allocations::StoredAllocations;
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
-use crate::render::ClusterPlan;
+use crate::render::ClusterConfig;
 use crate::runtime::Clock;
 
 /// Lifetime of an administrator's certificate.
@@ -52,7 +53,7 @@ impl ChildClients {
         let Some(address) = api_server_address(&name, stored) else {
             return Ok(None);
         };
-        let endpoint = ClusterPlan::endpoint(address).url();
+        let endpoint = ClusterConfig::endpoint(address).url();
         let access = if let Some(access) = self.cached(&uid, &endpoint) {
             access
         } else {
@@ -67,7 +68,7 @@ impl ChildClients {
                 certificate_pem: admin.cert_pem,
                 key_pem: admin.key_pem,
             };
-            let mut credentials = self.credentials.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut credentials = self.credentials.lock();
             credentials.insert(uid, (access.clone(), lifetime));
             access
         };
@@ -107,11 +108,11 @@ impl ChildClients {
     /// Stops the watches of the cluster and removes its credentials.
     pub fn evict(&self, cluster: &DevCluster) {
         self.reset(cluster);
-        self.credentials.lock().unwrap_or_else(PoisonError::into_inner).remove(&metadata::uid(cluster));
+        self.credentials.lock().remove(&metadata::uid(cluster));
     }
 
     fn cached(&self, cluster_uid: &str, endpoint: &str) -> Option<ClusterCredentials> {
-        let credentials = self.credentials.lock().unwrap_or_else(PoisonError::into_inner);
+        let credentials = self.credentials.lock();
         let (access, lifetime) = credentials.get(cluster_uid)?;
         let is_current = access.endpoint == endpoint && !lifetime.needs_renewal(self.clock.now().as_second());
         is_current.then(|| access.clone())

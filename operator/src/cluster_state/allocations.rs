@@ -1,29 +1,33 @@
 //! Reads and writes the `ConfigMap` with a cluster's allocations. A write fails if the `ConfigMap` changed
 //! since it was read.
 
-use std::collections::BTreeMap;
-
 use ipnet::Ipv4Net;
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{ListParams, ObjectMeta, PostParams};
+use kube::api::{ListParams, ObjectMeta};
 use kube::{Api, Client, Resource};
 use seedbed_crds::DevCluster;
 use seedbed_hypervisor::Reservation;
-use seedbed_mutations::mutation;
 use seedbed_planner::allocation::{self, Allocations, MachineAllocation};
-use seedbed_planner::format::{self, NewerFormat};
+use seedbed_planner::format::{self, Format};
 use seedbed_planner::names::HOST_LABEL;
 
+use crate::cluster_state::json_config_map::{Document, JsonConfigMap};
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata::resource_version;
-use crate::kube_ext::response::status_code;
 use crate::kube_ext::{delete, metadata};
+
+impl Document for Allocations {
+    const KEY: &str = allocation::KEY;
+    const FORMAT: Format = format::ALLOCATIONS;
+    const ERROR_KIND: StepKind = StepKind::Allocations;
+    const REMEDY: &str =
+        "delete the ConfigMap, so that the operator restores it from the cluster's network on the host";
+}
 
 /// Allocations with the version of the `ConfigMap` from which they were read.
 #[derive(Debug, Clone)]
 pub struct StoredAllocations {
     object: ConfigMap,
-    /// The allocations.
     pub allocations: Allocations,
 }
 
@@ -46,29 +50,18 @@ pub async fn load(
     client: &Client,
     cluster: &DevCluster,
 ) -> Result<Option<StoredAllocations>, ReconcileError> {
-    let found = api(client, cluster)
-        .get_opt(&name(cluster))
-        .await
-        .map_err(|error| ReconcileError::api(operation(cluster, "get"), error))?;
-    let Some(object) = found else { return Ok(None) };
+    let config_map = config_map(client, cluster);
+    let Some(object) = config_map.get().await? else { return Ok(None) };
     if !is_owned(&object, cluster) {
-        let message = operation(
-            cluster,
+        let message = config_map.describe(
             "found the allocations of another DevCluster of the same name; delete the ConfigMap if that cluster no longer exists",
         );
         return Err(ReconcileError::step(StepKind::Allocations, message));
     }
-    let allocations = parse(&object)?.map_err(|problem| {
-        let problem = operation(cluster, &problem);
-        let message = format!(
-            "{problem}; delete the ConfigMap, so that the operator restores it from the cluster's network on the host"
-        );
-        ReconcileError::step(StepKind::Allocations, message)
-    })?;
+    let allocations = Allocations::parse(&object)?;
     Ok(Some(StoredAllocations::new(object, &allocations)))
 }
 
-/// Creates the `ConfigMap` with the first allocations of a cluster.
 pub async fn create(
     client: &Client,
     cluster: &DevCluster,
@@ -76,22 +69,9 @@ pub async fn create(
 ) -> Result<StoredAllocations, ReconcileError> {
     let mut labels = metadata::cluster_labels(cluster);
     labels.insert(HOST_LABEL.to_owned(), cluster.spec.host_ref.name.clone());
-    let object = ConfigMap {
-        metadata: ObjectMeta {
-            name: Some(name(cluster)),
-            namespace: cluster.metadata.namespace.clone(),
-            labels: Some(labels),
-            owner_references: metadata::owner_reference(cluster).map(|o| vec![o]),
-            ..ObjectMeta::default()
-        },
-        data: Some(data(allocations)?),
-        ..ConfigMap::default()
-    };
-    let object = api(client, cluster)
-        .create(&PostParams::default(), &object)
-        .await
-        .map_err(|error| ReconcileError::api(operation(cluster, "create"), error))?;
-    Ok(StoredAllocations::new(object, allocations))
+    let owner_references = metadata::owner_reference(cluster).map(|owner| vec![owner]);
+    let metadata = ObjectMeta { labels: Some(labels), owner_references, ..ObjectMeta::default() };
+    Ok(StoredAllocations::new(config_map(client, cluster).create(metadata, allocations).await?, allocations))
 }
 
 /// Replaces the allocations that were read. Fails with a conflict if they have changed since, or no longer exist.
@@ -101,49 +81,37 @@ pub async fn replace(
     stored: &StoredAllocations,
     allocations: &Allocations,
 ) -> Result<StoredAllocations, ReconcileError> {
-    let mut object = stored.object.clone();
-    object.data = Some(data(allocations)?);
-    if mutation!(ForgetVersionOfAllocations) {
-        object.metadata.resource_version = None;
-    }
-    match api(client, cluster).replace(&name(cluster), &PostParams::default(), &object).await {
-        Ok(object) => Ok(StoredAllocations::new(object, allocations)),
-        Err(error) if status_code(&error) == Some(404) => {
-            Err(ReconcileError::Gone { object: operation(cluster, "replace") })
-        }
-        Err(error) => Err(ReconcileError::api(operation(cluster, "replace"), error)),
-    }
+    let metadata = stored.object.metadata.clone();
+    Ok(StoredAllocations::new(config_map(client, cluster).replace(metadata, allocations).await?, allocations))
 }
 
 /// Returns the metadata of the cluster's `ConfigMap`, even of an unreadable one.
 pub async fn find(client: &Client, cluster: &DevCluster) -> Result<Option<ObjectMeta>, ReconcileError> {
-    let found = api(client, cluster)
-        .get_metadata_opt(&name(cluster))
-        .await
-        .map_err(|error| ReconcileError::api(operation(cluster, "get"), error))?;
+    let found = config_map(client, cluster).metadata().await?;
     Ok(found.filter(|object| is_owned(object, cluster)).map(|object| object.metadata))
 }
 
 /// Deletes the cluster's allocations, readable or not. Those of another cluster of the same name stay.
 pub async fn delete(client: &Client, cluster: &DevCluster) -> Result<(), ReconcileError> {
-    let Some(found) = find(client, cluster).await? else {
-        return Ok(());
-    };
-    delete::delete(&api(client, cluster), &name(cluster), found.uid)
-        .await
-        .map_err(|error| ReconcileError::api(operation(cluster, "delete"), error))
+    let Some(found) = find(client, cluster).await? else { return Ok(()) };
+    config_map(client, cluster).delete(found.uid).await
 }
 
-/// Deletes the allocations that were read. Fails with a conflict if they have changed since. It is not an
-/// error if they do not exist.
+/// Deletes the allocations that were read. Fails with a conflict if they have changed since.
 pub async fn delete_if_unchanged(
     client: &Client,
     cluster: &DevCluster,
     stored: &StoredAllocations,
 ) -> Result<(), ReconcileError> {
-    delete::delete_if_unchanged(&api(client, cluster), &name(cluster), delete::preconditions(&stored.object))
-        .await
-        .map_err(|error| ReconcileError::api(operation(cluster, "delete"), error))
+    config_map(client, cluster).delete_if_unchanged(delete::preconditions(&stored.object)).await
+}
+
+fn config_map(client: &Client, cluster: &DevCluster) -> JsonConfigMap {
+    JsonConfigMap::new(
+        client,
+        metadata::namespace(cluster),
+        allocation::config_map_name(&metadata::name(cluster)),
+    )
 }
 
 /// Returns the DHCP reservations of all machines.
@@ -171,41 +139,14 @@ pub async fn node_cidrs_on_host(
         let uid = metadata::cluster_uid(object).map(str::to_owned);
         // An unreadable ConfigMap blocks only its own cluster, which reports it. The host's networks contain its
         // node CIDR, too, as soon as machines use it.
-        parse(object).ok()?.ok().map(|allocations| (uid, allocations.node_cidr))
+        Allocations::parse(object).ok().map(|allocations| (uid, allocations.node_cidr))
     };
     Ok(all.iter().filter_map(node_cidr).collect())
-}
-
-fn api(client: &Client, cluster: &DevCluster) -> Api<ConfigMap> {
-    Api::namespaced(client.clone(), &metadata::namespace(cluster))
-}
-
-fn name(cluster: &DevCluster) -> String {
-    allocation::config_map_name(&metadata::name(cluster))
-}
-
-fn operation(cluster: &DevCluster, verb: &str) -> String {
-    format!("ConfigMap {}/{}: {verb}", metadata::namespace(cluster), name(cluster))
 }
 
 /// Returns true if the `ConfigMap` belongs to the cluster. A backup may have restored it without its owner.
 fn is_owned(object: &impl Resource, cluster: &DevCluster) -> bool {
     metadata::cluster_uid(object).is_none_or(|uid| Some(uid) == cluster.metadata.uid.as_deref())
-}
-
-fn parse(object: &ConfigMap) -> Result<Result<Allocations, String>, NewerFormat> {
-    let Some(text) = object.data.as_ref().and_then(|data| data.get(allocation::KEY)) else {
-        return Ok(Err(format!("found no key {}", allocation::KEY)));
-    };
-    let parsed = format::ALLOCATIONS.parse_json(&metadata::describe(object), text)?;
-    Ok(parsed.map_err(|error| format!("cannot parse key {}: {error}", allocation::KEY)))
-}
-
-fn data(allocations: &Allocations) -> Result<BTreeMap<String, String>, ReconcileError> {
-    let text = format::ALLOCATIONS
-        .to_json(allocations)
-        .map_err(|error| ReconcileError::step(StepKind::Allocations, error))?;
-    Ok(BTreeMap::from([(allocation::KEY.to_owned(), text)]))
 }
 
 #[cfg(test)]

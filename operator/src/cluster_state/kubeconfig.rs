@@ -40,7 +40,7 @@ impl ClusterState {
             return Ok(true);
         }
         let secret = Api::<Secret>::namespaced(self.client.clone(), &namespace)
-            .get_opt(&pki::kubeconfig_secret(&name))
+            .get_opt(&secrets::kubeconfig_secret(&name))
             .await
             .map_err(|e| ReconcileError::api(format!("Secret {namespace}/{name}-kubeconfig: get"), e))?;
         let keys = self.pki(cluster).await?;
@@ -94,7 +94,7 @@ fn new_secret(
     };
     let text = config.render().map_err(|e| ReconcileError::step(StepKind::Render, e))?;
     let data = BTreeMap::from([(KEY.to_owned(), ByteString(text.into_bytes()))]);
-    Ok(pki::secret(cluster, pki::kubeconfig_secret(&name), data))
+    Ok(pki::secret(cluster, secrets::kubeconfig_secret(&name), data))
 }
 
 /// Returns true if the kubeconfig can be used. The CA is not compared while the cluster's keys are missing.

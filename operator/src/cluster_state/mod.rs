@@ -1,22 +1,24 @@
-//! What the operator stores for one child cluster: allocations, keys, the kubeconfig, and the journal of its
-//! upgrade.
+//! What the operator stores for one child cluster: allocations, keys, the kubeconfig, and its lock.
 //!
 //! The objects are read once and cached for some minutes, because only the operator writes them.
 
 pub mod access;
 pub mod allocations;
 pub mod ingress_ca;
+mod json_config_map;
 pub mod kubeconfig;
+pub mod lock;
 pub mod node_cidrs;
 pub mod pki;
 pub mod secrets;
-pub mod upgrade_journal;
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use allocations::StoredAllocations;
 use kube::Client;
+use node_cidrs::NodeCidrRegistry;
 use seedbed_crds::{DeletionPolicy, DevCluster};
 use seedbed_pki::{CertificateAuthority, ClusterPki};
 use seedbed_planner::allocation::Allocations;
@@ -26,8 +28,6 @@ use crate::kube_ext::metadata;
 use crate::runtime::Clock;
 use crate::runtime::keyed_mutex::KeyedMutex;
 use crate::runtime::ttl_cache::TtlCache;
-use allocations::StoredAllocations;
-use node_cidrs::NodeCidrRegistry;
 
 /// Reads and writes the stored state of all child clusters.
 pub struct ClusterState {

@@ -79,7 +79,6 @@ impl HostCidrs {
         self.listed = None;
     }
 
-    /// Reserves the CIDR for the cluster.
     pub fn reserve(&mut self, cluster_uid: &str, cidr: Ipv4Net, now: Duration) {
         self.reserved.push(Reserved { cluster_uid: cluster_uid.to_owned(), cidr, at: now });
     }

@@ -11,28 +11,15 @@ use seedbed_crds::DevCluster;
 use seedbed_pki::{CertificateAuthority, ClusterPki, KeyPairPem};
 use seedbed_planner::format;
 
-use crate::cluster_state::secrets;
+use crate::cluster_state::secrets::{self, SUFFIXES};
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
 
-/// Suffixes of the Secrets with a cluster's keys.
-const SUFFIXES: [&str; 4] = ["ca", "etcd", "proxy", "sa"];
-/// The type of the Secrets.
 pub const SECRET_TYPE: &str = "cluster.x-k8s.io/secret";
 /// Key of a certificate (or public key) in its Secret.
 pub const CERTIFICATE: &str = "tls.crt";
 /// Key of a private key in its Secret.
 const KEY: &str = "tls.key";
-
-/// Returns the name of the Secret with the administrator's kubeconfig.
-pub fn kubeconfig_secret(cluster: &str) -> String {
-    format!("{cluster}-kubeconfig")
-}
-
-/// Returns the names of all Secrets that the operator creates for a cluster.
-pub fn secret_names(cluster: &str) -> Vec<String> {
-    SUFFIXES.iter().map(|s| format!("{cluster}-{s}")).chain([kubeconfig_secret(cluster)]).collect()
-}
 
 /// Reads the cluster's keys; none if one of their Secrets does not exist. Fails if one does not belong to the
 /// cluster.

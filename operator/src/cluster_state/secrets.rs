@@ -8,17 +8,27 @@ use seedbed_crds::{DeletionPolicy, DevCluster};
 use seedbed_planner::format;
 use seedbed_planner::names::CLUSTER_UID_LABEL;
 
-use crate::cluster_state::pki;
 use crate::error::{ReconcileError, StepKind};
-use crate::kube_ext::delete;
-use crate::kube_ext::metadata;
 use crate::kube_ext::response::status_code;
+use crate::kube_ext::{delete, metadata};
+
+/// Suffixes of the Secrets with a cluster's keys.
+pub(super) const SUFFIXES: [&str; 4] = ["ca", "etcd", "proxy", "sa"];
+
+/// Returns the name of the Secret with the administrator's kubeconfig.
+pub fn kubeconfig_secret(cluster: &str) -> String {
+    format!("{cluster}-kubeconfig")
+}
+
+pub fn secret_names(cluster: &str) -> Vec<String> {
+    SUFFIXES.iter().map(|s| format!("{cluster}-{s}")).chain([kubeconfig_secret(cluster)]).collect()
+}
 
 /// Returns the metadata of the Secrets that the cluster owns.
 pub async fn owned_secrets(client: &Client, cluster: &DevCluster) -> Result<Vec<ObjectMeta>, ReconcileError> {
     let api = api(client, cluster);
     let mut owned = Vec::new();
-    for name in pki::secret_names(&metadata::name(cluster)) {
+    for name in secret_names(&metadata::name(cluster)) {
         let found = api
             .get_metadata_opt(&name)
             .await
@@ -28,7 +38,6 @@ pub async fn owned_secrets(client: &Client, cluster: &DevCluster) -> Result<Vec<
     Ok(owned)
 }
 
-/// Deletes the Secrets that the cluster owns.
 pub async fn delete(client: &Client, cluster: &DevCluster) -> Result<(), ReconcileError> {
     let api = api(client, cluster);
     for metadata in owned_secrets(client, cluster).await? {
@@ -62,7 +71,7 @@ pub async fn have_current_owners(client: &Client, cluster: &DevCluster) -> Resul
 /// Sets labels and owner references of the Secrets as the cluster's deletion policy requires.
 pub async fn update_owners(client: &Client, cluster: &DevCluster) -> Result<(), ReconcileError> {
     let api = api(client, cluster);
-    for name in pki::secret_names(&metadata::name(cluster)) {
+    for name in secret_names(&metadata::name(cluster)) {
         let failed = |e| ReconcileError::api(format!("Secret {name}: change the owner"), e);
         let Some(mut secret) = api.get_opt(&name).await.map_err(failed)? else {
             continue;

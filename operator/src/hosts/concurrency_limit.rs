@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{Either, select};
-use seedbed_hypervisor::{BUSY_MESSAGE, Call, HostResponse, HypervisorError, Middleware};
+use parking_lot::{Mutex, MutexGuard};
+use seedbed_hypervisor::{BUSY_MESSAGE, Call, HostResponse, HypervisorError, Middleware, Verb};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::runtime::Clock;
@@ -35,7 +36,6 @@ pub struct ConcurrencyLimit {
 }
 
 impl ConcurrencyLimit {
-    /// Creates the limits for one host.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
         Self { clock, calls: Limiter::new(MAX_CALLS), guest_calls: Limiter::new(MAX_GUEST_CALLS) }
     }
@@ -43,8 +43,8 @@ impl ConcurrencyLimit {
     /// Returns a permit for the call; none if calls of this kind are not limited.
     async fn acquire(&self, call: &Call<'_>) -> Result<Option<Permit>, HypervisorError> {
         let limiter = match call.verb {
-            "upload_volume" => return Ok(None),
-            "agent_command" | "detach_disk" => &self.guest_calls,
+            Verb::UploadVolume => return Ok(None),
+            Verb::AgentCommand | Verb::DetachDisk => &self.guest_calls,
             _ => &self.calls,
         };
         limiter.acquire(&*self.clock).await.map(Some).map_err(|message| HypervisorError::Busy {
@@ -152,7 +152,7 @@ impl Limiter {
 }
 
 fn lock(calls: &Mutex<Calls>) -> MutexGuard<'_, Calls> {
-    calls.lock().unwrap_or_else(PoisonError::into_inner)
+    calls.lock()
 }
 
 #[cfg(test)]
@@ -166,12 +166,12 @@ mod tests {
     use super::*;
     use crate::testing::virtual_clock;
 
-    fn call(verb: &'static str) -> Call<'static> {
+    fn call(verb: Verb) -> Call<'static> {
         Call { verb, object: "default.demo-cp-0", owner: None, detail: Cow::Borrowed(""), changes: false }
     }
 
     /// Starts calls that hang until the sender sends `true`.
-    fn hanging(limit: &Arc<ConcurrencyLimit>, verb: &'static str, count: usize) -> watch::Sender<bool> {
+    fn hanging(limit: &Arc<ConcurrencyLimit>, verb: Verb, count: usize) -> watch::Sender<bool> {
         let (sender, responds) = watch::channel(false);
         for _ in 0..count {
             let (limit, mut responds) = (limit.clone(), responds.clone());
@@ -193,38 +193,38 @@ mod tests {
         }
     }
 
-    async fn send(limit: &ConcurrencyLimit, verb: &'static str) -> Result<HostResponse, HypervisorError> {
+    async fn send(limit: &ConcurrencyLimit, verb: Verb) -> Result<HostResponse, HypervisorError> {
         limit.handle(call(verb), async { Ok(HostResponse::Done) }).await
     }
 
     #[tokio::test(start_paused = true)]
     async fn hanging_host_blocks_only_a_few_calls() {
         let limit = Arc::new(ConcurrencyLimit::new(virtual_clock()));
-        let sender = hanging(&limit, "domain", MAX_CALLS);
+        let sender = hanging(&limit, Verb::Domain, MAX_CALLS);
         tokio::task::yield_now().await;
         let start = Instant::now();
         let busy = Err(HypervisorError::Busy {
             operation: "domain default.demo-cp-0".to_owned(),
             message: BUSY_MESSAGE.to_owned(),
         });
-        assert_eq!(send(&limit, "domain").await, busy);
+        assert_eq!(send(&limit, Verb::Domain).await, busy);
         assert_eq!(start.elapsed().as_secs(), QUEUE_TIMEOUT.as_secs());
-        assert_eq!(send(&limit, "domain").now_or_never(), Some(busy));
+        assert_eq!(send(&limit, Verb::Domain).now_or_never(), Some(busy));
         // Calls to guests have their own limit, and uploads have none.
-        assert_eq!(send(&limit, "agent_command").now_or_never(), Some(Ok(HostResponse::Done)));
-        assert_eq!(send(&limit, "detach_disk").now_or_never(), Some(Ok(HostResponse::Done)));
-        assert_eq!(send(&limit, "upload_volume").now_or_never(), Some(Ok(HostResponse::Done)));
+        assert_eq!(send(&limit, Verb::AgentCommand).now_or_never(), Some(Ok(HostResponse::Done)));
+        assert_eq!(send(&limit, Verb::DetachDisk).now_or_never(), Some(Ok(HostResponse::Done)));
+        assert_eq!(send(&limit, Verb::UploadVolume).now_or_never(), Some(Ok(HostResponse::Done)));
         sender.send_replace(true);
         tokio::task::yield_now().await;
-        assert_eq!(send(&limit, "domain").now_or_never(), Some(Ok(HostResponse::Done)));
+        assert_eq!(send(&limit, Verb::Domain).now_or_never(), Some(Ok(HostResponse::Done)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn waiting_call_starts_when_another_completes() {
         let limit = Arc::new(ConcurrencyLimit::new(virtual_clock()));
-        let sender = hanging(&limit, "domain", MAX_CALLS);
+        let sender = hanging(&limit, Verb::Domain, MAX_CALLS);
         tokio::task::yield_now().await;
-        let (start, waiting) = (Instant::now(), send(&limit, "domain"));
+        let (start, waiting) = (Instant::now(), send(&limit, Verb::Domain));
         let respond = async {
             tokio::time::sleep(Duration::from_secs(1)).await;
             sender.send_replace(true);
@@ -242,25 +242,25 @@ mod tests {
                 timeout: Duration::from_secs(10),
             })
         };
-        assert!(limit.handle(call("domain"), timed_out).await.is_err());
-        let sender = hanging(&limit, "domain", MAX_CALLS);
+        assert!(limit.handle(call(Verb::Domain), timed_out).await.is_err());
+        let sender = hanging(&limit, Verb::Domain, MAX_CALLS);
         tokio::task::yield_now().await;
         // None of the running calls is overdue.
-        let rejected = send(&limit, "domain").now_or_never();
+        let rejected = send(&limit, Verb::Domain).now_or_never();
         let message = rejected.unwrap().unwrap_err().to_string();
         assert_eq!(message, "domain default.demo-cp-0: no answer within 10 s");
         sender.send_replace(true);
         tokio::task::yield_now().await;
-        let _sender = hanging(&limit, "domain", MAX_CALLS);
+        let _sender = hanging(&limit, Verb::Domain, MAX_CALLS);
         tokio::task::yield_now().await;
-        assert_eq!(send(&limit, "domain").now_or_never(), None, "the host has responded since");
+        assert_eq!(send(&limit, Verb::Domain).now_or_never(), None, "the host has responded since");
     }
 
     #[tokio::test(start_paused = true)]
     async fn dropped_call_returns_its_permit() {
         let limit = Arc::new(ConcurrencyLimit::new(virtual_clock()));
         for _ in 0..=MAX_CALLS {
-            let hanging = limit.handle(call("domain"), futures::future::pending());
+            let hanging = limit.handle(call(Verb::Domain), futures::future::pending());
             assert!(tokio::time::timeout(QUEUE_TIMEOUT * 2, hanging).await.is_err());
         }
     }

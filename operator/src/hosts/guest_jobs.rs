@@ -7,14 +7,11 @@ use seedbed_planner::machine;
 /// Maximum length of the log of a failed job: it has to fit into a condition and an event.
 const MAX_LOG_BYTES: usize = 900;
 
-/// Progress of a job in a guest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JobProgress {
     /// The job was never started.
     NotStarted,
-    /// The job is running.
     Running,
-    /// The job succeeded.
     Succeeded,
     /// The job failed, with its exit code and the end of its log.
     Failed(String),
@@ -35,7 +32,6 @@ impl JobProgress {
     }
 }
 
-/// Creates a job with this token from rendered files.
 pub fn job(token: String, rendered: JobFiles) -> Job {
     Job { token, files: rendered.files, script: rendered.script }
 }

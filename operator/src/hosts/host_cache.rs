@@ -1,22 +1,23 @@
 //! Caches one connection for each host, and forwards the events of all hosts.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::BoxStream;
 use kube::ResourceExt;
+use parking_lot::Mutex;
 use seedbed_crds::{HypervisorHost, LibvirtHost, SimulatedHost};
 use seedbed_guest_agent::call_log;
 use seedbed_hypervisor::{EventKind, HostEvent, Hypervisor};
-use tokio::sync::broadcast::{self, error::RecvError};
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::broadcast::{self};
 
 use crate::hosts::{HostTrigger, Hosts};
 use crate::runtime::Tasks;
 use crate::runtime::broadcaster::Broadcaster;
 
-/// Creates the hypervisor of a host.
 type Connect = Box<dyn Fn(&HypervisorHost) -> Arc<dyn Hypervisor> + Send + Sync>;
 
 /// One connection for each host, created on first use.
@@ -77,7 +78,7 @@ impl HostCache {
 
 impl Hosts for HostCache {
     fn hypervisor(&self, host: &HypervisorHost) -> Arc<dyn Hypervisor> {
-        let mut connections = self.connections.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connections = self.connections.lock();
         let name = host.name_any();
         match connections.get(&name) {
             Some(known) if known.matches(host) => known.hypervisor.clone(),
@@ -91,7 +92,7 @@ impl Hosts for HostCache {
     }
 
     fn disconnect(&self, name: &str) {
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner).remove(name);
+        self.connections.lock().remove(name);
     }
 
     fn triggers(&self) -> BoxStream<'static, HostTrigger> {

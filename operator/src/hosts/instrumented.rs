@@ -30,12 +30,11 @@ impl Middleware for Instrumented {
         let start = self.clock.elapsed();
         let result = run.await;
         let label = result.as_ref().map_or_else(error_label, |_| "ok");
-        self.metrics.record_host_call(call.verb, label, self.clock.elapsed().saturating_sub(start));
+        self.metrics.record_host_call(call.verb.into(), label, self.clock.elapsed().saturating_sub(start));
         result
     }
 }
 
-/// Returns the value of the label `result` for an error.
 fn error_label(error: &HypervisorError) -> &'static str {
     match error {
         HypervisorError::Unavailable { .. } => "unavailable",

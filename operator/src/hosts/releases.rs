@@ -16,9 +16,7 @@ const UPGRADE_EXTENSION: &str = "upgrade";
 pub struct ReleaseFile {
     /// URL and digest of the file.
     pub artifact: Artifact,
-    /// Name of the volume.
     pub volume: String,
-    /// Format of the volume.
     pub format: VolumeFormat,
 }
 
@@ -110,7 +108,7 @@ fn result(
     missing: Result<Vec<ReleaseFile>, HypervisorError>,
 ) -> Observed<Result<(), String>> {
     match missing {
-        Err(error) => Observed::Unknown(error.to_string()),
+        Err(error) => Observed::unknown(error.to_string()),
         Ok(missing) if missing.is_empty() => Observed::Known(Ok(())),
         Ok(missing) => {
             let mut message = format!(

@@ -2,20 +2,20 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::BoxStream;
 use jiff::{SignedDuration, Timestamp};
+use parking_lot::Mutex;
 use seedbed_hypervisor::{Hypervisor, HypervisorError, VolumeFormat};
 use seedbed_planner::effect::ReleaseEffect;
 
 use crate::hosts::url_source;
 use crate::runtime::broadcaster::Broadcaster;
-use crate::runtime::effect;
-use crate::runtime::{Clock, Randomness, Tasks, jitter};
+use crate::runtime::{Clock, Randomness, Tasks, effect, jitter};
 
 /// Delay after the first failed attempt.
 const INITIAL_DELAY: Duration = Duration::from_secs(5);
@@ -29,7 +29,6 @@ pub struct Upload {
     pub host: String,
     /// Connection to the host.
     pub hypervisor: Arc<dyn Hypervisor>,
-    /// Name of the volume.
     pub volume: String,
     /// Format of the file.
     pub format: VolumeFormat,
@@ -39,10 +38,8 @@ pub struct Upload {
     pub sha256: String,
 }
 
-/// State of an upload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum UploadState {
-    /// The upload is running.
     Running {
         /// Start of this attempt.
         since: Timestamp,
@@ -67,7 +64,6 @@ pub enum UploadState {
 pub struct UploadTrigger {
     /// Name of the `HypervisorHost`.
     pub host: String,
-    /// Name of the volume.
     pub volume: String,
 }
 
@@ -111,7 +107,7 @@ impl Uploads {
     /// A running upload of the volume continues even if the URL or digest has changed since. After it ends,
     /// the digest decides whether the volume is uploaded again.
     pub fn ensure(&self, upload: &Upload) -> UploadState {
-        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.entries.lock();
         let now = self.clock.now();
         let has_same_volume = |(host, volume, _): &Key| *host == upload.host && *volume == upload.volume;
         let running = entries
@@ -146,7 +142,7 @@ impl Uploads {
 
     /// Cancels all uploads to a deleted host.
     pub fn cancel(&self, host: &str) {
-        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.entries.lock();
         entries.retain(|(entry_host, _, _), entry| {
             let keep = entry_host != host;
             if !keep {
@@ -171,7 +167,7 @@ impl Uploads {
             let result = execute(&file, timeout);
             let result = effect::execute(&file.volume, ReleaseEffect::Transfer, result).await;
             let key = (file.host.clone(), file.volume.clone(), file.url.clone());
-            if let Some(entry) = entries.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&key) {
+            if let Some(entry) = entries.lock().get_mut(&key) {
                 record_result(entry, result, clock.now(), delay);
             }
             triggers.send(UploadTrigger { host: file.host, volume: file.volume });

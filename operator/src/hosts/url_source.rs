@@ -55,7 +55,6 @@ pub fn redact(url: &str) -> String {
     }
 }
 
-/// A file on the operator's machine.
 #[derive(Debug)]
 struct LocalFile {
     url: String,
@@ -169,14 +168,13 @@ mod tests {
 
     #[test]
     fn path_of_a_local_file_is_decoded() {
-        let folder = std::env::temp_dir().join(format!("seedbed source {}", std::process::id()));
-        std::fs::create_dir_all(&folder).unwrap();
+        let directory = tempfile::TempDir::with_prefix("seedbed source ").unwrap();
+        let folder = directory.path();
         std::fs::write(folder.join("a b"), b"bytes").unwrap();
         let url = format!("file://{}/a%20b", folder.display().to_string().replace(' ', "%20"));
         let (mut reader, length) = from_url(&url).unwrap().open().unwrap();
         let mut text = String::new();
         reader.read_to_string(&mut text).unwrap();
-        std::fs::remove_dir_all(&folder).unwrap();
         assert_eq!((text.as_str(), length), ("bytes", 5));
     }
 

@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
@@ -14,6 +14,7 @@ use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Client, Resource};
+use parking_lot::Mutex;
 
 use crate::kube_ext::FIELD_MANAGER;
 use crate::kube_ext::response::api_message;
@@ -34,7 +35,6 @@ const REFILL_INTERVAL: SignedDuration = SignedDuration::from_secs(30);
 /// Timeout for the creation of an event. Reconciles wait for it.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Type of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum EventType {
     /// Information about normal operation.
@@ -98,7 +98,7 @@ impl EventRecorder {
             action: action.to_owned(),
             note: note.clone(),
         };
-        if !self.recent.lock().unwrap_or_else(PoisonError::into_inner).admit(&key, now) {
+        if !self.recent.lock().admit(&key, now) {
             return;
         }
         let (kind, name) =
@@ -113,7 +113,7 @@ impl EventRecorder {
             Ok(Err(error)) => api_message(&error),
             Err(_) => format!("no answer within {} s", WRITE_TIMEOUT.as_secs()),
         };
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner).forget(&key);
+        self.recent.lock().forget(&key);
         tracing::warn!(kind, namespace, name, reason, error, "failed to publish event");
     }
 

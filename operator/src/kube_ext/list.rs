@@ -11,7 +11,6 @@ use serde_json::Value;
 /// The number of objects in a page. One object can have more than a megabyte.
 pub const PAGE_SIZE: u32 = 20;
 
-/// Calls `visit` for each object.
 pub async fn for_each<K>(
     api: &Api<K>,
     params: ListParams,

@@ -17,7 +17,6 @@ pub fn namespace(object: &impl ResourceExt) -> String {
     object.namespace().unwrap_or_default()
 }
 
-/// Returns the object's name.
 pub fn name(object: &impl ResourceExt) -> String {
     object.name_any()
 }
@@ -48,7 +47,6 @@ pub fn owner_reference<K: Resource<DynamicType = ()>>(owner: &K) -> Option<Owner
     owner.controller_owner_ref(&())
 }
 
-/// Returns the UID of the owner with this kind.
 pub fn owner_uid<'a>(object: &'a impl Resource, kind: &str) -> Option<&'a str> {
     object.meta().owner_references.iter().flatten().find(|o| o.kind == kind).map(|o| o.uid.as_str())
 }

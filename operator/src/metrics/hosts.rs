@@ -5,7 +5,6 @@ use prometheus::{GaugeVec, Opts, Registry};
 /// Measured values of a host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HostMetrics {
-    /// Memory of the host in bytes.
     pub memory_bytes: u64,
     /// Memory that is neither reserved nor assigned to a machine, in bytes.
     pub memory_free_bytes: u64,

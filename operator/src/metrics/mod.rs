@@ -104,7 +104,6 @@ impl Metrics {
         }
     }
 
-    /// Records a call to a host.
     pub fn record_host_call(&self, operation: &'static str, result: &'static str, duration: Duration) {
         self.host_calls.with_label_values(&[operation, result]).inc();
         self.host_call_seconds.with_label_values(&[operation]).observe(duration.as_secs_f64());
@@ -122,7 +121,6 @@ impl Metrics {
         self.registry.register(Box::new(collector))
     }
 
-    /// Sets the metrics of a host.
     pub fn set_host(&self, name: &str, metrics: HostMetrics) {
         self.hosts.set(name, metrics);
     }

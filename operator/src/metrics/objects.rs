@@ -25,7 +25,6 @@ const SEVERITIES: [(PreflightSeverity, &str); 3] = [
     (PreflightSeverity::Warning, "Warning"),
 ];
 
-/// The cache of a kind.
 type Cache<K> = Store<DeserializeGuard<K>>;
 
 /// Collects gauges of all cached objects. Labels are sorted by name, as in the `prometheus` crate.

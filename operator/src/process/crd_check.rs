@@ -19,46 +19,21 @@ const REMEDY: &str = "install the CRDs of this release of the operator with `kub
 pub enum SchemaError {
     /// A CRD is not installed.
     #[error("CRD {crd} is not installed; {REMEDY}")]
-    Missing {
-        /// The CRD.
-        crd: String,
-    },
+    Missing { crd: String },
     /// The installed CRD does not serve the API version.
     #[error("CRD {crd} does not serve version {version}, which this operator uses; {REMEDY}")]
-    NotServed {
-        /// The CRD.
-        crd: String,
-        /// The API version.
-        version: String,
-    },
+    NotServed { crd: String, version: String },
     /// The installed CRD is older than the operator.
     #[error("CRD {crd} is older than this operator: version {version} lacks {missing}; {REMEDY}")]
-    Outdated {
-        /// The CRD.
-        crd: String,
-        /// The API version.
-        version: String,
-        /// Paths of the missing fields and enum values.
-        missing: String,
-    },
+    Outdated { crd: String, version: String, missing: String },
     /// The operator's identity has no permission to read CRDs.
     #[error(
         "CRD {crd}: {message}; bind the ClusterRole seedbed-operator (config/rbac) to the operator's identity"
     )]
-    Forbidden {
-        /// The CRD.
-        crd: String,
-        /// The API server's message.
-        message: String,
-    },
+    Forbidden { crd: String, message: String },
     /// The API server did not respond, or reported another error. The operator retries.
     #[error("CRD {crd}: {message}")]
-    Unreachable {
-        /// The CRD.
-        crd: String,
-        /// The error.
-        message: String,
-    },
+    Unreachable { crd: String, message: String },
 }
 
 /// Checks that the installed CRDs have everything that this operator uses.
@@ -136,7 +111,6 @@ mod tests {
         seedbed_crds::crds().into_iter().find(|crd| crd.name_any() == name).unwrap()
     }
 
-    /// Returns the schema of the field with this path.
     fn field<'a>(crd: &'a mut CustomResourceDefinition, path: &[&str]) -> &'a mut JSONSchemaProps {
         let schema = crd.spec.versions[0].schema.as_mut().unwrap().open_api_v3_schema.as_mut().unwrap();
         path.iter().fold(schema, |schema, name| schema.properties.as_mut().unwrap().get_mut(*name).unwrap())

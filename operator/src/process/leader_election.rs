@@ -28,15 +28,11 @@ const LEASE_DURATION: Duration = Duration::from_secs(15);
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// Interval between checks of the Lease.
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
-/// Timeout of a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Names of the Lease and of this instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaseName {
-    /// Namespace of the `Lease`.
     pub namespace: String,
-    /// Name of the `Lease`.
     pub name: String,
     /// Unique name of this instance.
     pub identity: String,
@@ -47,16 +43,10 @@ pub struct LeaseName {
 pub enum LeaseLost {
     /// Another instance holds the Lease.
     #[error("Lease {lease} is held by {holder} now")]
-    Taken {
-        /// The Lease.
-        lease: String,
-        /// The new holder.
-        holder: String,
-    },
+    Taken { lease: String, holder: String },
     /// The Lease was not renewed in time.
     #[error("Lease {lease} was not renewed for {} s: {message}", RENEW_DEADLINE.as_secs())]
     NotRenewed {
-        /// The Lease.
         lease: String,
         /// The error of the last attempt.
         message: String,
@@ -79,7 +69,6 @@ struct ObservedLease {
     at: Duration,
 }
 
-/// The Lease of this instance.
 #[derive(Debug)]
 pub struct HeldLease {
     lease: Box<Lease>,
@@ -130,7 +119,6 @@ impl Election {
         }
     }
 
-    /// Renews the Lease until it is lost.
     pub async fn renew_until_lost(&self, mut held: HeldLease) -> LeaseLost {
         let mut message = no_answer();
         loop {
@@ -246,7 +234,6 @@ impl Election {
         }
     }
 
-    /// Creates the Lease, or takes over the one that was read.
     async fn acquire_or_take_over(&self, found: Option<Lease>) -> AcquireResult {
         match self.write_holder(found).await {
             Ok(lease) => AcquireResult::Held(Box::new(lease)),
@@ -259,7 +246,6 @@ impl Election {
         }
     }
 
-    /// Writes this instance as the holder.
     async fn write_holder(&self, found: Option<Lease>) -> Result<Lease, WriteError> {
         let now = MicroTime(self.clock.now());
         let before = found.as_ref().and_then(|lease| lease.spec.clone()).unwrap_or_default();

@@ -14,12 +14,13 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use args::Args;
+use crd_check::SchemaError;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
-use seedbed_hypervisor::WithMiddleware;
-
-pub use args::Args;
 pub use leader::run_as_leader;
+use leader_election::Election;
+use seedbed_hypervisor::WithMiddleware;
 pub use shutdown::ShutdownSignal;
 
 use crate::child::{self, ClusterCache};
@@ -32,10 +33,7 @@ use crate::metrics::Metrics;
 use crate::reconcile::Services;
 use crate::reconcile::backoff::Backoff;
 use crate::runtime::{Clock, Randomness, Settings, SystemClock, SystemRandomness, Tasks, TokioTasks};
-use crd_check::SchemaError;
-use leader_election::Election;
 
-/// Timeout of a request to the API server of the seed cluster.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause between attempts to reach the API server during start-up.
 const START_RETRY_PAUSE: Duration = Duration::from_secs(2);

@@ -1,10 +1,11 @@
 //! The delay after a failed reconcile.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kube::{Resource, ResourceExt};
+use parking_lot::Mutex;
 
 use crate::error::ReconcileError;
 use crate::runtime::{Randomness, jitter};
@@ -35,7 +36,7 @@ impl Backoff {
         if error.is_conflict() {
             return jitter(&*self.random, CONFLICT_DELAY);
         }
-        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failures = self.failures.lock();
         let count = failures.entry(key(object)).or_default();
         let delay = INITIAL_DELAY.saturating_mul(1 << (*count).min(6)).min(MAX_DELAY);
         *count = count.saturating_add(1);
@@ -44,7 +45,7 @@ impl Backoff {
 
     /// Records a successful reconcile of the object.
     pub fn succeeded<K: Resource<DynamicType = ()>>(&self, object: &K) {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner).remove(&key(object));
+        self.failures.lock().remove(&key(object));
     }
 }
 

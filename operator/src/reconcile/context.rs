@@ -27,7 +27,6 @@ use crate::runtime::{Clock, Randomness, Settings, Tasks};
 /// The services that start-up, or the simulation, creates for the controllers.
 #[derive(Clone)]
 pub struct Services {
-    /// Client of the seed cluster.
     pub client: kube::Client,
     /// The UID of the seed cluster. It is stored on hosts, which several seed clusters can use.
     pub seed_uid: String,
@@ -45,7 +44,6 @@ pub struct Services {
     pub child_clusters: Arc<dyn ChildClusters>,
     /// Publishes Kubernetes events.
     pub events: EventRecorder,
-    /// Metrics at `/metrics`.
     pub metrics: Arc<Metrics>,
     /// State of `/livez` and `/readyz`.
     pub health: Arc<Health>,
@@ -57,7 +55,6 @@ pub struct Services {
 
 /// The services, and the state that the controllers of several kinds share.
 pub struct ControllerContext {
-    /// Client of the seed cluster.
     pub client: kube::Client,
     /// The UID of the seed cluster. It is stored on hosts, which several seed clusters can use.
     pub seed_uid: String,
@@ -73,7 +70,6 @@ pub struct ControllerContext {
     pub child_clusters: Arc<dyn ChildClusters>,
     /// Publishes Kubernetes events.
     pub events: EventRecorder,
-    /// Metrics at `/metrics`.
     pub metrics: Arc<Metrics>,
     /// State of `/livez` and `/readyz`.
     pub health: Arc<Health>,
@@ -83,9 +79,7 @@ pub struct ControllerContext {
     pub settings: Settings,
     /// Watched objects of all kinds.
     pub caches: ObjectCaches,
-    /// Stored state of the child clusters.
     pub cluster_state: Arc<ClusterState>,
-    /// Clients of child clusters, by the cluster's object.
     pub child_clients: ChildClients,
     /// Latest written versions of objects.
     pub writes: Arc<WriteTracker>,

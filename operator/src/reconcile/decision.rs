@@ -33,10 +33,10 @@ where
     T: Default,
     F: Future<Output = Result<T, ReconcileError>>,
 {
-    let Decision::Run(effect) = decision else {
+    let Decision::Run(effect) = decision.clone() else {
         return (decision, T::default(), None);
     };
-    match effect::execute(describe(object), effect, execute(effect)).await {
+    match effect::execute(describe(object), effect.clone(), execute(effect.clone())).await {
         Ok(result) => (decision, result, None),
         Err(error) => {
             let wait = ctx.statuses.publish_failure(object, effect.describe(), &error).await;
@@ -46,13 +46,13 @@ where
 }
 
 /// Returns the time until the next reconcile if no event arrives earlier.
-pub fn requeue_after<E: Copy>(
+pub fn requeue_after<E>(
     decision: &Decision<E>,
-    completes_asynchronously: fn(E) -> bool,
+    completes_asynchronously: fn(&E) -> bool,
     random: &dyn Randomness,
 ) -> Duration {
     match decision {
-        Decision::Run(effect) if completes_asynchronously(*effect) => POLL_INTERVAL,
+        Decision::Run(effect) if completes_asynchronously(effect) => POLL_INTERVAL,
         Decision::Run(_) => Duration::ZERO,
         Decision::Wait(wait) => match wait.requeue {
             RequeueHint::Soon => POLL_INTERVAL,

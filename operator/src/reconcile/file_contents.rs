@@ -8,7 +8,7 @@ use kube::{Api, ResourceExt};
 use seedbed_crds::{DevCluster, DevMachine, NodePool};
 use seedbed_planner::machine_template::{FileContents, Template};
 
-use crate::cluster_state::{ingress_ca, pki};
+use crate::cluster_state::{ingress_ca, pki, secrets};
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
@@ -22,7 +22,6 @@ pub struct Files {
     pub warning: Option<String>,
 }
 
-/// Reads the contents of the files of the cluster, and of the pool if there is one.
 pub async fn read(
     cluster: &DevCluster,
     pool: Option<&NodePool>,
@@ -82,7 +81,8 @@ fn has_keys_of_cluster(secret: &Secret, ctx: &ControllerContext) -> bool {
     let (namespace, name) = (metadata::namespace(secret), secret.name_any());
     // A user may have restored a lost Secret without its type.
     let has_name_of_keys = name.rsplit_once('-').is_some_and(|(cluster, _)| {
-        pki::secret_names(cluster).contains(&name) && ctx.caches.cluster_uid(&namespace, cluster).is_some()
+        secrets::secret_names(cluster).contains(&name)
+            && ctx.caches.cluster_uid(&namespace, cluster).is_some()
     });
     has_name_of_keys
         || secret.type_.as_deref() == Some(pki::SECRET_TYPE)

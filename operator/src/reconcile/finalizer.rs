@@ -5,7 +5,6 @@ use std::fmt::Debug;
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, Resource, ResourceExt};
-use seedbed_mutations::mutation;
 use seedbed_planner::names::FINALIZER;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -14,7 +13,6 @@ use crate::error::ReconcileError;
 use crate::kube_ext::metadata::describe;
 use crate::kube_ext::response::status_code;
 
-/// Returns true if the object has the finalizer.
 pub fn is_set(object: &impl ResourceExt) -> bool {
     object.finalizers().iter().any(|f| f == FINALIZER)
 }
@@ -48,11 +46,7 @@ where
     K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug,
 {
     let api = Api::<K>::namespaced(client.clone(), &object.namespace().unwrap_or_default());
-    let mut patch =
-        json!({"metadata": {"resourceVersion": object.resource_version(), "finalizers": finalizers}});
-    if mutation!(WriteSpec) {
-        patch["spec"]["paused"] = serde_json::Value::Null;
-    }
+    let patch = json!({"metadata": {"resourceVersion": object.resource_version(), "finalizers": finalizers}});
     api.patch(&object.name_any(), &PatchParams::default(), &Patch::Merge(&patch))
         .await
         .map_err(|e| ReconcileError::api(format!("{}: write finalizers", describe(object)), e))

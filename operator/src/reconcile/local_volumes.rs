@@ -11,18 +11,13 @@ use crate::reconcile::ControllerContext;
 use crate::resources::cluster::is_initialized;
 use crate::resources::machine;
 
-/// Returns what holds until the volumes are read: every machine may have some.
-pub fn not_read() -> Observed<LocalVolumes> {
-    Observed::Unknown("not read".to_owned())
-}
-
 /// Reads the volumes from the cluster's API. A watch could lack the newest.
 pub async fn read(
     cluster: &DevCluster,
     ctx: &ControllerContext,
 ) -> Result<Observed<LocalVolumes>, ReconcileError> {
     match try_read(cluster, ctx).await {
-        Err(error) if !error.is_newer_format() => Ok(Observed::Unknown(error.to_string())),
+        Err(error) if !error.is_newer_format() => Ok(Observed::unknown(error.to_string())),
         result => result,
     }
 }
@@ -36,7 +31,7 @@ async fn try_read(
         return Ok(Observed::Known(LocalVolumes::default()));
     }
     let Some(child) = ctx.child_clients.client_for(cluster, stored.as_ref()).await? else {
-        return Ok(not_read());
+        return Ok(Observed::NOT_READ);
     };
     // A request would only hold the reconcile up until its timeout.
     if let (true, Observed::Unknown(why)) = (child.has_synced(), child.cached_state().api_version) {

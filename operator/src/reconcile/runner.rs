@@ -8,7 +8,6 @@ use futures::StreamExt;
 use kube::core::DeserializeGuard;
 use kube::runtime::controller::{Action, Config, Controller};
 use kube::{Resource, ResourceExt};
-use seedbed_mutations::mutation;
 use serde::de::DeserializeOwned;
 use tracing::Instrument;
 
@@ -104,8 +103,5 @@ fn on_error<K>(object: &K, error: &ReconcileError, ctx: &ControllerContext) -> A
 where
     K: Resource<DynamicType = ()>,
 {
-    if mutation!(NoRequeueAfterFailure) {
-        return Action::await_change();
-    }
     Action::requeue(ctx.backoff.failed(object, error))
 }

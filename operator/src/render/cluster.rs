@@ -13,17 +13,16 @@ use seedbed_planner::{ipam, names};
 use serde_json::{Value, json};
 
 use super::containerd;
+use crate::capabilities;
 
-/// Port of the API servers of child clusters.
 pub const API_PORT: u16 = 6443;
 
 /// Settings of a whole cluster.
 #[derive(Debug, Clone)]
-pub struct ClusterPlan {
+pub struct ClusterConfig {
     namespace: String,
     name: String,
     version: String,
-    /// Pod CIDR.
     pub pod_cidr: Ipv4Net,
     service_cidr: Ipv4Net,
     dns_domain: String,
@@ -35,8 +34,7 @@ pub struct ClusterPlan {
     patches: Vec<KubeadmPatch>,
     /// Timing profile of the components.
     pub timing: TimingProfile,
-    /// Whether the machines are containers.
-    pub has_containers: bool,
+    pub shares_kernel: bool,
     /// The settings of containerd for all machines on the host.
     host_containerd: Containerd,
     /// The registry that the cluster announces to its users.
@@ -48,16 +46,10 @@ pub struct ClusterPlan {
 pub enum PlanError {
     /// A CIDR cannot be parsed.
     #[error("{field}: found {found:?}, expected an IPv4 range such as 10.244.0.0/16")]
-    Range {
-        /// The field.
-        field: &'static str,
-        /// Its value.
-        found: String,
-    },
+    Range { field: &'static str, found: String },
     /// A patch cannot be applied.
     #[error("spec.kubeadm.patches: {0}")]
     Patch(#[from] ConfigError),
-    /// A later version of the operator created the cluster.
     #[error(
         "status.timingProfile of the DevCluster is {0}, which only a later version of the operator knows: install that version"
     )]
@@ -74,7 +66,7 @@ impl PlanError {
     }
 }
 
-impl ClusterPlan {
+impl ClusterConfig {
     /// Converts the spec of the cluster and of its host.
     pub fn new(
         cluster: &DevCluster,
@@ -100,7 +92,7 @@ impl ClusterPlan {
                 TimingProfile::Other(profile) => return Err(PlanError::TimingProfile(profile)),
                 known => known,
             },
-            has_containers: host.has_containers(),
+            shares_kernel: capabilities::of(host).shares_kernel,
             host_containerd: host.containerd.clone().unwrap_or_default(),
             local_registry: host.local_registry_hosting.as_ref().map(|hosting| hosting.host.clone()),
         })
@@ -135,7 +127,7 @@ impl ClusterPlan {
             dns_domain: self.dns_domain.clone(),
             cert_sans: self.cert_sans.iter().cloned().chain(address).collect(),
             allocate_node_cidrs: self.cni != CniType::Bridge,
-            shares_kernel: self.has_containers,
+            shares_kernel: self.shares_kernel,
         }
     }
 
@@ -175,7 +167,6 @@ impl ClusterPlan {
         }
     }
 
-    /// Returns the cluster's patches.
     pub fn patches(&self) -> Vec<KubeadmPatch> {
         self.patches.clone()
     }
@@ -205,7 +196,6 @@ pub fn shared_endpoint(host: Option<&String>, api_server: Ipv4Addr) -> Endpoint 
     Endpoint { host: host.cloned().unwrap_or_else(|| api_server.to_string()), port: API_PORT }
 }
 
-/// Returns the pool's patches.
 pub fn pool_patches(pool: &NodePool) -> Vec<KubeadmPatch> {
     pool.spec.kubeadm.clone().unwrap_or_default().patches
 }
@@ -219,7 +209,7 @@ mod tests {
     fn addresses_of_the_cluster_bypass_the_proxy() {
         let mut cluster = new_cluster();
         cluster.spec.control_plane_endpoint = Some("api.example.com".to_owned());
-        let plan = ClusterPlan::new(&cluster, TimingProfile::Standard, &new_host().spec).unwrap();
+        let plan = ClusterConfig::new(&cluster, TimingProfile::Standard, &new_host().spec).unwrap();
         let settings = json!({"proxy": {"https": "http://proxy.example:3128", "noProxy": ["corp.example"]}});
         let settings = serde_json::from_value(settings).unwrap();
         let proxy = plan.containerd(Some(&settings), "10.64.3.0/24".parse().unwrap()).proxy.unwrap();

@@ -14,7 +14,7 @@ use seedbed_planner::allocation::MachineAllocation;
 use seedbed_planner::machine_template::FileContents;
 use seedbed_planner::{ipam, names};
 
-use crate::render::cluster::{ClusterPlan, pool_patches};
+use crate::render::cluster::{ClusterConfig, pool_patches};
 
 /// Lifetime of a join token in seconds. The operator deletes the token when the machine has joined, so that
 /// only machines that never join keep it for so long. Slow hosts need this time.
@@ -22,20 +22,17 @@ pub const TOKEN_TTL_SECONDS: u32 = 1800;
 
 /// The input for the documents of one machine.
 #[derive(Debug)]
-pub struct MachinePlan<'a> {
+pub struct MachineConfig<'a> {
     /// Settings of the cluster.
-    pub cluster: &'a ClusterPlan,
-    /// The `DevCluster`.
+    pub cluster: &'a ClusterConfig,
     pub object: &'a DevCluster,
     /// The `NodePool`; none for a control plane.
     pub pool: Option<&'a NodePool>,
-    /// Name of the machine.
     pub name: &'a str,
     /// Name of the `HypervisorHost`.
     pub host: &'a str,
     /// Addresses and UUID of the machine.
     pub allocation: &'a MachineAllocation,
-    /// Node CIDR of the cluster.
     pub node_cidr: Ipv4Net,
 }
 
@@ -62,7 +59,6 @@ pub enum RenderError {
     Permissions {
         /// The file.
         path: String,
-        /// Their value.
         found: String,
     },
     /// The content of a file is missing.
@@ -70,14 +66,12 @@ pub enum RenderError {
     Content {
         /// The file.
         path: String,
-        /// The Secret.
         secret: String,
-        /// The key.
         key: String,
     },
 }
 
-impl MachinePlan<'_> {
+impl MachineConfig<'_> {
     /// Renders the cloud-init volume. It contains no secrets.
     pub fn cidata(&self) -> Result<Vec<u8>, RenderError> {
         let cloud_init = CloudInit {
@@ -115,7 +109,6 @@ impl MachinePlan<'_> {
         Ok(job::init(rendered, pki, &self.cluster.objects(), &self.control_plane(contents)?)?)
     }
 
-    /// Renders the job that adds this machine to the control plane of the cluster.
     pub fn join_control_plane(
         &self,
         pki: &ClusterPki,
@@ -152,7 +145,6 @@ impl MachinePlan<'_> {
         }
     }
 
-    /// Returns the files of the cluster and the pool.
     fn files(&self) -> impl Iterator<Item = &NodeFile> {
         self.object.spec.files.iter().chain(self.pool.into_iter().flat_map(|p| &p.spec.files))
     }
@@ -163,7 +155,7 @@ impl MachinePlan<'_> {
             address: self.allocation.ip.into(),
             provider_id: names::provider_id(self.host, &self.allocation.domain_uuid),
             taints: taints.map(<[NodeTaint]>::to_vec),
-            shares_kernel: self.cluster.has_containers,
+            shares_kernel: self.cluster.shares_kernel,
         }
     }
 

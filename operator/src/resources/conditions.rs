@@ -9,7 +9,6 @@ pub trait HasConditions {
     /// Returns the conditions; none if the object has no status yet.
     fn conditions(&self) -> &[Condition];
 
-    /// Returns the condition of that type.
     fn condition(&self, type_: &str) -> Option<&Condition> {
         find(self.conditions(), type_)
     }
@@ -27,7 +26,6 @@ macro_rules! has_conditions {
 
 has_conditions!(ClusterUpgrade, DevCluster, NodePool, DevMachine, HypervisorHost, KubernetesRelease);
 
-/// Returns the condition of that type.
 pub fn find<'a>(conditions: &'a [Condition], type_: &str) -> Option<&'a Condition> {
     conditions.iter().find(|c| c.type_ == type_)
 }

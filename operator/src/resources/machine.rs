@@ -19,7 +19,6 @@ pub fn control_planes(machines: &[DevMachine]) -> Vec<&DevMachine> {
     found
 }
 
-/// Returns the index in the name of a control plane machine.
 pub fn control_plane_index(machine: &DevMachine) -> Option<u32> {
     let prefix = names::control_plane_prefix(&machine.spec.cluster_ref.name);
     names::machine_index(&machine.name_any(), &prefix)

@@ -42,7 +42,6 @@ mod tests {
 
     const VERSION: &str = "v1.35.4";
 
-    /// Returns a release that was created in that second.
     fn release(name: &str, second: u8, spec: &Value) -> KubernetesRelease {
         let mut release = json!({
             "apiVersion": "seedbed.dev/v1alpha1", "kind": "KubernetesRelease",

@@ -18,11 +18,8 @@ use crate::resources::conditions::HasConditions;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct JournalEntry {
-    /// Name of the upgrade.
     pub name: String,
-    /// UID of the upgrade.
     pub uid: String,
-    /// UID of the cluster.
     pub cluster_uid: String,
     /// The old version.
     pub from: String,

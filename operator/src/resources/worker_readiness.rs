@@ -11,9 +11,7 @@ use crate::resources::machine;
 
 /// How many workers are Ready, as their machines report.
 pub struct WorkerReadiness {
-    /// Number of workers.
     pub total: i32,
-    /// Number of Ready workers.
     pub ready: i32,
     /// Names of the others, sorted, without those of `outages`.
     others: Vec<String>,
@@ -52,7 +50,6 @@ impl WorkerReadiness {
         }
     }
 
-    /// Returns true if `desired` workers exist and all are Ready.
     pub fn are_ready(&self, desired: i32) -> bool {
         self.ready >= desired && self.others.is_empty() && self.outages.is_empty()
     }

@@ -5,7 +5,6 @@ use seedbed_planner::upgrade::{Version, worker_version};
 
 use crate::resources::machine::control_planes;
 
-/// Returns the version for new machines of the pool, given its existing machines and all machines of the cluster.
 pub fn for_new_workers(
     pool: &NodePool,
     cluster: &DevCluster,

@@ -1,8 +1,9 @@
 //! Sends events inside the process to every controller that subscribed to them.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
+use parking_lot::Mutex;
 
 /// Sends each value to all subscribers. Clones send to the same subscribers.
 ///
@@ -29,16 +30,13 @@ impl<T> Default for Broadcaster<T> {
 impl<T: Clone> Broadcaster<T> {
     /// Sends the value to all subscribers, and removes those that no longer listen.
     pub fn send(&self, value: T) {
-        self.senders
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .retain(|sender| sender.unbounded_send(value.clone()).is_ok());
+        self.senders.lock().retain(|sender| sender.unbounded_send(value.clone()).is_ok());
     }
 
     /// Returns a stream of all values that are sent from now on.
     pub fn subscribe(&self) -> UnboundedReceiver<T> {
         let (sender, receiver) = unbounded();
-        self.senders.lock().unwrap_or_else(PoisonError::into_inner).push(sender);
+        self.senders.lock().push(sender);
         receiver
     }
 }

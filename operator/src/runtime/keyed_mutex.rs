@@ -1,8 +1,9 @@
 //! One asynchronous lock for each key.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 
 /// A value for each key. One task at a time can hold the value of a key.
@@ -19,7 +20,7 @@ impl<T: Default> KeyedMutex<T> {
     /// Locks the value of the key. Waits while another task holds it.
     pub async fn lock(&self, key: &str) -> OwnedMutexGuard<T> {
         let value = {
-            let mut values = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut values = self.0.lock();
             values.entry(key.to_owned()).or_default().clone()
         };
         value.lock_owned().await
@@ -27,6 +28,6 @@ impl<T: Default> KeyedMutex<T> {
 
     /// Removes the value of a deleted object.
     pub fn remove(&self, key: &str) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(key);
+        self.0.lock().remove(key);
     }
 }

@@ -5,11 +5,9 @@ use std::time::Duration;
 /// Settings that controllers use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// Namespace of the operator's own objects.
     pub namespace: String,
     /// Number of concurrent reconciles for each kind.
     pub concurrency: u16,
-    /// Timeout of a request to a child cluster.
     pub child_request_timeout: Duration,
     /// Timeout of the upload of one file to a host.
     pub upload_timeout: Duration,

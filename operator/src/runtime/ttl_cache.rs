@@ -7,8 +7,9 @@
 //! object again and finds what somebody else changed.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 /// Time to live of an entry, unless the cache has its own.
 const DEFAULT_TTL: Duration = Duration::from_mins(10);
@@ -50,13 +51,12 @@ impl<T> TtlCache<T> {
         entries.values.insert(key.to_owned(), (now, value));
     }
 
-    /// Removes the value.
     pub fn remove(&self, key: &str) {
         self.lock().values.remove(key);
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Entries<T>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, Entries<T>> {
+        self.entries.lock()
     }
 }
 

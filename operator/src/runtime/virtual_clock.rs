@@ -27,7 +27,6 @@ impl VirtualClock {
         Self::starting_at(Instant::now())
     }
 
-    /// Creates a clock that started at this instant.
     pub fn starting_at(started: Instant) -> Self {
         Self { started, offset: AtomicI64::new(0) }
     }

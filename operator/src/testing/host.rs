@@ -27,7 +27,6 @@ impl TransferHost {
         (Arc::new(host), sender)
     }
 
-    /// Returns the number of started uploads.
     pub fn started_uploads(&self) -> usize {
         self.started.load(Ordering::SeqCst)
     }

@@ -71,7 +71,6 @@ where
     Client::new(service, "default")
 }
 
-/// Returns a `Status` response of the API server.
 pub fn error_response(code: u16, reason: &str, message: &str) -> (u16, Value) {
     let status = json!({
         "kind": "Status", "apiVersion": "v1", "status": "Failure",

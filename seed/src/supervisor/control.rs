@@ -10,13 +10,11 @@ use std::{
 
 use nix::sys::signal::Signal;
 
-use super::unit::revision_of;
 use crate::{
-    boot, command,
+    components::boot,
     error::{Error, Result},
-    files,
-    instance::Instance,
-    process::ProcessId,
+    instance::{Instance, unit::revision_of},
+    system::{command, files, process::ProcessId},
 };
 
 /// The name of the supervisor's pid file and log.
@@ -35,7 +33,6 @@ impl<'a> SupervisorHandle<'a> {
         Self { instance }
     }
 
-    /// Returns the supervisor's process if it is running.
     pub(crate) fn running(&self) -> Result<Option<ProcessId>> {
         Ok(ProcessId::read(&self.instance.pid_file(NAME))?.filter(ProcessId::is_running))
     }

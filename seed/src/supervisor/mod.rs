@@ -7,8 +7,8 @@
 
 mod backoff;
 mod control;
+mod port_forward;
 mod process;
-mod unit;
 
 use std::fs::File;
 
@@ -17,21 +17,13 @@ use signal_hook::{
     iterator::Signals,
 };
 
+pub(crate) use self::control::{NAME, SupervisorHandle};
 use self::process::ProcessRunner;
-pub use self::unit::Unit;
-pub(crate) use self::{
-    control::{NAME, SupervisorHandle},
-    unit::revision_of,
-};
 use crate::{
     error::{Error, Result},
-    inbound,
-    instance::{Instance, LibvirtMode, Settings},
-    isolation,
-    log::log_line,
-    namespace::Namespaces,
-    port_forward,
-    process::ProcessId,
+    instance::{Instance, LibvirtMode, Settings, namespace::Namespaces, unit::Unit},
+    network::{inbound, isolation},
+    system::{log::log_line, process::ProcessId},
 };
 
 /// Runs the supervisor of an instance until it receives SIGTERM or SIGINT. The hidden command `supervise`
@@ -48,7 +40,7 @@ pub fn supervise(instance: &Instance) -> Result<()> {
     process.write(&instance.pid_file(NAME))?;
     log_line(&format!("supervising the instance {instance} as process {}", process.pid));
     run(instance, signals);
-    crate::files::remove(&instance.pid_file(NAME))?;
+    crate::system::files::remove(&instance.pid_file(NAME))?;
     log_line("stopped");
     Ok(())
 }

@@ -15,8 +15,11 @@ use nix::{
     unistd::Pid,
 };
 
-use super::{backoff::Backoff, unit::Unit};
-use crate::{files, instance::Instance, log::log_line, process::ProcessId};
+use super::backoff::Backoff;
+use crate::{
+    instance::{Instance, unit::Unit},
+    system::{files, log::log_line, process::ProcessId},
+};
 
 /// How often the runner checks whether the process has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

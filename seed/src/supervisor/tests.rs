@@ -6,10 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{process::ProcessRunner, reload, unit::Unit};
+use super::{process::ProcessRunner, reload};
 use crate::{
-    instance::Instance,
-    process::ProcessId,
+    instance::{Instance, unit::Unit},
+    system::process::ProcessId,
     testing::{TempDir, temp_dir},
 };
 

@@ -14,7 +14,6 @@ pub struct Kind {
     pub kind: &'static str,
     /// Name in URL paths, such as `configmaps`.
     pub plural: &'static str,
-    /// True if objects of this kind are namespaced.
     pub namespaced: bool,
     /// True if the kind has a `status` subresource.
     pub has_status: bool,
@@ -25,7 +24,6 @@ pub struct Kind {
 }
 
 impl Kind {
-    /// Returns the `apiVersion`.
     pub fn api_version(&self) -> String {
         if self.group.is_empty() {
             self.version.to_owned()
@@ -140,7 +138,6 @@ impl Kinds {
         self.0.values().find(|k| k.group == group && k.plural == plural && k.version == version)
     }
 
-    /// Returns the kind that an owner reference names.
     pub(crate) fn by_owner_reference(&self, api_version: &str, kind: &str) -> Option<&Kind> {
         self.0.values().find(|k| k.kind == kind && k.api_version() == api_version)
     }

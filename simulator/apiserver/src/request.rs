@@ -31,7 +31,6 @@ pub(crate) enum Verb {
     Evict(String, Preconditions),
 }
 
-/// A request for objects of one kind.
 #[derive(Debug)]
 pub(crate) struct ApiRequest {
     pub(crate) kind: Kind,

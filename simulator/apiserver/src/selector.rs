@@ -8,7 +8,6 @@ use crate::{ApiError, Kind};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Selector(Vec<Requirement>);
 
-/// A requirement on the field at a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Requirement {
     path: Vec<String>,
@@ -18,7 +17,6 @@ struct Requirement {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Condition {
-    /// The field exists.
     Exists,
     /// The field has one of these values.
     OneOf(Vec<String>),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::future::ready;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use http::{Method, Request, Response, StatusCode, header};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use jiff::Timestamp;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -84,7 +85,7 @@ impl ApiServer {
 
     /// Sets the status code with which a Service such as `web:80` or `https:web:443` answers proxy requests.
     pub fn set_service_status(&self, namespace: &str, service: &str, code: u16) {
-        let mut services = self.services.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut services = self.services.lock();
         services.insert((namespace.to_owned(), service.to_owned()), code);
     }
 
@@ -103,7 +104,6 @@ impl ApiServer {
         result
     }
 
-    /// Answers a request.
     pub fn answer(&self, request: &Request<Bytes>) -> Response<Body> {
         let accept = header_of(request, header::ACCEPT);
         let parts = Parts {
@@ -133,7 +133,6 @@ impl ApiServer {
         answer
     }
 
-    /// Returns the response of a Service to a proxy request.
     fn proxy_to_service(&self, namespace: &str, service: &str) -> Response<Body> {
         let name = service.split(':').find(|word| *word != "https").unwrap_or_default();
         let service_exists = {
@@ -145,7 +144,7 @@ impl ApiServer {
         if let Err(error) = service_exists {
             return error_response(&error);
         }
-        let services = self.services.lock().unwrap_or_else(PoisonError::into_inner);
+        let services = self.services.lock();
         match services.get(&(namespace.to_owned(), service.to_owned())) {
             Some(code) => response(*code, single_frame(Bytes::from_static(b"injected by the simulation"))),
             None => error_response(&ApiError::no_endpoints(name)),
@@ -181,11 +180,11 @@ impl ApiServer {
     }
 
     fn lock(&self) -> MutexGuard<'_, Store> {
-        self.store.lock().unwrap_or_else(PoisonError::into_inner)
+        self.store.lock()
     }
 
     fn metrics(&self) -> MutexGuard<'_, RequestMetrics> {
-        self.metrics.lock().unwrap_or_else(PoisonError::into_inner)
+        self.metrics.lock()
     }
 
     fn version_info(&self) -> Value {
@@ -306,7 +305,6 @@ fn service_proxy_target(path: &str) -> Option<(&str, &str)> {
     (rest == "proxy" || rest.starts_with("proxy/")).then_some((namespace, service))
 }
 
-/// Returns the major and minor version.
 fn major_minor(version: &str) -> (&str, &str) {
     let mut numbers = version.trim_start_matches('v').split('.');
     (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default())

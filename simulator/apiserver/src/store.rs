@@ -5,6 +5,7 @@ mod namespaces;
 
 use std::collections::BTreeMap;
 
+pub use garbage_collector::Propagation;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -12,7 +13,6 @@ use uuid::Uuid;
 use crate::metadata::{has_finalizers, set, stamp, text, unset};
 use crate::watch::EventLog;
 use crate::{ApiError, Change, Event, Kind, Kinds, Selector};
-pub use garbage_collector::Propagation;
 
 /// Namespace (empty for cluster-scoped kinds) and name.
 type ObjectKey = (String, String);
@@ -25,7 +25,6 @@ const MODIFIED: &str =
 pub enum Subresource {
     /// Everything except for the status, if that is a subresource.
     Main,
-    /// The status.
     Status,
 }
 
@@ -49,7 +48,6 @@ pub struct Snapshot {
     revision: u64,
 }
 
-/// All objects of an API server.
 #[derive(Debug)]
 pub struct Store {
     kinds: Kinds,
@@ -105,7 +103,6 @@ impl Store {
         self.log.compact(self.revision);
     }
 
-    /// Returns an object.
     pub fn get(&self, kind: &Kind, namespace: &str, name: &str) -> Result<&Value, ApiError> {
         self.find(kind, namespace, name).ok_or_else(|| ApiError::not_found(kind, name))
     }
@@ -141,7 +138,6 @@ impl Store {
         self.log.since(revision)
     }
 
-    /// Creates an object.
     pub fn create(
         &mut self,
         kind: &Kind,

@@ -6,14 +6,11 @@ use serde_json::{Value, json};
 
 use crate::{ApiError, Kind};
 
-/// Type of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
-    /// The object was created.
     Added,
     /// The object was updated.
     Modified,
-    /// The object was deleted.
     Deleted,
 }
 
@@ -22,9 +19,7 @@ pub enum Change {
 pub struct Event {
     /// The resourceVersion of the change.
     pub revision: u64,
-    /// Type of the change.
     pub change: Change,
-    /// Kind of the object.
     pub kind: Kind,
     /// The object before the change; None if it was created.
     pub before: Option<Value>,

@@ -68,7 +68,6 @@ async fn restarted_server_keeps_objects_and_reports_its_emulation_version() {
     assert_eq!(plain["emulationMinor"], "36");
 }
 
-/// Creates a Node and a Secret that it owns.
 async fn owner_and_dependent(server: &ApiServer) -> (Api<Node>, Api<Secret>) {
     let nodes = Api::<Node>::all(client(server));
     let secrets = Api::<Secret>::namespaced(client(server), "default");

@@ -7,13 +7,11 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use seedbed_guest_agent::GuestFile;
 use seedbed_guest_agent::simulated::StartedJob;
-use seedbed_kubeadm::job::DONE_MARKER;
 use seedbed_simulated_apiserver::ApiServer;
 
-use crate::control_plane::{Cluster, Manifests};
-use crate::etcd::Etcd;
 use crate::job::{self, KubeadmJob, NodeSpec};
-use crate::machines::{Boot, SimulatedMachines};
+use crate::manifests::Manifests;
+use crate::state::{Boot, Cluster, Etcd, SimulatedMachines};
 use crate::{cluster, guest_info};
 
 const JOIN_RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -71,8 +69,7 @@ impl SimulatedMachines {
                     return;
                 }
                 let deadline = self.deadline_after(self.timing().join_limit);
-                let leaves_marker =
-                    job.script.contains(DONE_MARKER) && !job.script.contains(&format!("rm -f {DONE_MARKER}"));
+                let leaves_marker = leaves_marker(&job.script);
                 self.join(Join {
                     boot,
                     token,
@@ -259,4 +256,9 @@ impl SimulatedMachines {
         self.start_pod_controllers(join.server, process);
         Ok(Some(manifests))
     }
+}
+
+/// Workers and further control planes delete the marker, after kubeadm and before it.
+fn leaves_marker(script: &str) -> bool {
+    script.starts_with("role='init'")
 }

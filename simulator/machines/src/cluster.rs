@@ -8,8 +8,8 @@ use jiff::Timestamp;
 use seedbed_simulated_apiserver::{Kind, Kinds, Preconditions, Selector, Store, Subresource};
 use serde_json::{Value, json};
 
-use crate::control_plane::Manifests;
 use crate::job::NodeSpec;
+use crate::manifests::Manifests;
 
 /// Namespace, name and key of kubeadm's configuration.
 const CONFIGURATION: (&str, &str, &str) = ("kube-system", "kubeadm-config", "ClusterConfiguration");

@@ -4,74 +4,15 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use seedbed_guest_agent::GuestFile;
 use seedbed_simulated_apiserver::{ApiServer, Store};
 
-use crate::etcd::Etcd;
-use crate::job;
-use crate::machines::{Boot, SimulatedMachines};
-use crate::{cluster, pod_controllers};
+use crate::state::{Boot, Cluster, SimulatedMachines};
+use crate::{cluster, job, pod_controllers};
 
 /// Interval of the simulated scheduler, kubelets and controllers.
 const CONTROLLER_INTERVAL: Duration = Duration::from_secs(5);
 /// Minimum time between two attempts to start an API server that could not listen.
 const RESTART_INTERVAL: Duration = Duration::from_secs(1);
-
-/// A cluster, as stored on the disk of its control plane machine.
-#[derive(Clone)]
-pub(crate) struct Cluster {
-    /// The address of the API server, which all control planes of the cluster share.
-    pub(crate) address: Ipv4Addr,
-    /// The address of the machine itself, as a member of etcd.
-    pub(crate) member: Ipv4Addr,
-    pub(crate) etcd: Etcd,
-    pub(crate) api: ApiServer,
-    /// Files that the bootstrap job wrote, including the CA.
-    pub(crate) files: Vec<GuestFile>,
-    pub(crate) is_serving: bool,
-    /// Number of the API server process, unique among all processes.
-    pub(crate) process: u64,
-    /// The static pod manifests on disk.
-    pub(crate) manifests: Manifests,
-    /// The manifests from which the current or last process was started.
-    pub(crate) running_manifests: Manifests,
-    /// True while the manifests are removed for a restore, so that nothing runs.
-    pub(crate) is_stopped: bool,
-    /// UID of the upgrade that wrote the manifests, unless it was rolled back.
-    pub(crate) upgraded_by: Option<String>,
-}
-
-/// The versions of a control plane.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Manifests {
-    pub(crate) version: String,
-    /// The emulation version, such as `1.35`, if it differs from the version.
-    pub(crate) emulated: Option<String>,
-    /// The Kubernetes version that the etcd version belongs to.
-    pub(crate) etcd: String,
-}
-
-impl Manifests {
-    /// Returns the manifests of a Kubernetes version.
-    pub(crate) fn of(version: &str) -> Self {
-        Self { version: version.to_owned(), emulated: None, etcd: version.to_owned() }
-    }
-
-    /// Returns the emulation version, or the version if nothing is emulated.
-    pub(crate) fn emulation_version(&self) -> &str {
-        self.emulated.as_deref().unwrap_or(&self.version)
-    }
-}
-
-/// Is notified when API servers start and stop, to make them reachable.
-pub trait ApiServerListener: Send + Sync + 'static {
-    /// The API server at this address starts. `files` are the files of its machine, including the CA. An error is
-    /// logged as the reason why the server cannot listen.
-    fn started(&self, address: Ipv4Addr, api: &ApiServer, files: &[GuestFile]) -> Result<(), String>;
-
-    /// The API server at this address stops.
-    fn stopped(&self, address: Ipv4Addr);
-}
 
 impl SimulatedMachines {
     /// Returns the API server that answers at an address.

@@ -1,20 +1,8 @@
 //! Disk snapshots of simulated machines.
 
-use jiff::Timestamp;
-use seedbed_simulated_apiserver::Snapshot;
-
-use crate::machines::{Disk, SimulatedMachines};
-use crate::upgrade::Restored;
-
-pub(crate) struct DiskSnapshot {
-    disk: Disk,
-    /// All objects of the cluster, if the disk belongs to a control plane.
-    etcd: Option<Snapshot>,
-    taken: Timestamp,
-}
+use crate::state::{DiskSnapshot, Restored, SimulatedMachines};
 
 impl SimulatedMachines {
-    /// Creates a snapshot of a disk.
     pub(crate) fn create_disk_snapshot(&self, volume: &str) {
         let taken = self.0.timers.now();
         let mut state = self.lock();

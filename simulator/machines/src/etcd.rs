@@ -1,25 +1,14 @@
 //! Simulated etcd: its members, and the JSON interface that the operator calls. The data is in the API server's store.
 
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 
-use crate::machines::{Boot, SimulatedMachines, State};
-
-/// The members of a cluster's etcd. Clones share them.
-#[derive(Debug, Clone)]
-pub(crate) struct Etcd(Arc<Mutex<Members>>);
-
-#[derive(Debug)]
-struct Members {
-    /// ID and address of each member.
-    all: Vec<(u64, Ipv4Addr)>,
-    next_id: u64,
-}
+use crate::state::{Boot, Etcd, Members, SimulatedMachines, State};
 
 impl Etcd {
-    /// Creates the etcd of a new cluster with one member.
     pub(crate) fn new(member: Ipv4Addr) -> Self {
         Self(Arc::new(Mutex::new(Members { all: vec![(1, member)], next_id: 2 })))
     }
@@ -37,7 +26,7 @@ impl Etcd {
     }
 
     fn lock(&self) -> MutexGuard<'_, Members> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

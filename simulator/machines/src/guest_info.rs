@@ -6,9 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::{SignedDuration, Timestamp};
 
-use crate::machines::{Disk, SimulatedMachines};
+use crate::state::{Disk, GuestInfo, SimulatedMachines};
 
-/// Name of the script, as the operator calls it.
 const SCRIPT: &str = "seedbed-guest-info";
 /// Lifetimes of kubeadm's certificates and of its CAs.
 const CERTIFICATE_LIFETIME: SignedDuration = SignedDuration::from_hours(365 * 24);
@@ -17,23 +16,6 @@ const CA_LIFETIME: SignedDuration = SignedDuration::from_hours(3650 * 24);
 const LEAF_TEMPLATE: &str = "MIIBKDCBz6ADAgECAgEBMAoGCCqGSM49BAMCMBQxEjAQBgNVBAMMCXNpbXVsYXRlZDAgFw0yNjAxMDEwMDAwMDBaGA85OTk5MTIzMTIzNTk1OVowFDESMBAGA1UEAwwJc2ltdWxhdGVkMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAExqpPrSQb0XSO7vMwkw/iuH6i6727Wx+yRDJmOAeppJ7TfDRExyikkgmUALE79zlOgF60C3BwzhefJAG7SECbLqMQMA4wDAYDVR0TAQH/BAIwADAKBggqhkjOPQQDAgNIADBFAiAz5TPwEB3e2Jy8bxZRPEDpy3sZfWtPCkG0tuC8nwlxEQIhAN1IesVxdC8a5rOAjpBdmbb3Ozql54G9D6NjcjS+r3t3";
 const CA_TEMPLATE: &str = "MIIBKjCB0qADAgECAgEBMAoGCCqGSM49BAMCMBQxEjAQBgNVBAMMCXNpbXVsYXRlZDAgFw0yNjAxMDEwMDAwMDBaGA85OTk5MTIzMTIzNTk1OVowFDESMBAGA1UEAwwJc2ltdWxhdGVkMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEdl3ZBu9AX/NC15kqlvTfaUya2Jq2ddaai42t3DoTplB9TPVQziHjXuyM2EgTBvJkIajsBmzoxVcdZxoObEeDs6MTMBEwDwYDVR0TAQH/BAUwAwEB/zAKBggqhkjOPQQDAgNHADBEAiA0CUe0274WUkAvyoHzvkuORQ8K0qch78G6vYQJdIdQWgIge2FuTvZCRv8mgdaFOGERtwPeew6P5DIF6uI+Sd1/fcs=";
 const NO_EXPIRY: &[u8] = b"99991231235959Z";
-
-/// Values that a guest reports.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GuestInfo {
-    /// Available memory in bytes.
-    pub available_memory: u64,
-    /// Size of the only file system in bytes.
-    pub disk_size: u64,
-    /// Available space in that file system in bytes.
-    pub available_disk: u64,
-    /// Expiry of the control plane's certificates. None: one year from now.
-    pub certificate_expiry: Option<Timestamp>,
-    /// An active etcd alarm, such as `NOSPACE`.
-    pub etcd_alarm: Option<String>,
-    /// Size of etcd's database in bytes. The quota is 2 GiB.
-    pub etcd_database: u64,
-}
 
 impl Default for GuestInfo {
     /// Returns values without problems.

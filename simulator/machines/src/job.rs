@@ -11,11 +11,9 @@ use serde_json::Value;
 /// A bootstrap job.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum KubeadmJob {
-    /// `kubeadm init`.
     Init {
         node: NodeSpec,
         version: String,
-        /// The address of the API server.
         address: Ipv4Addr,
         /// ID and secret of the initial bootstrap token.
         token: Option<(String, String)>,
@@ -24,7 +22,6 @@ pub(crate) enum KubeadmJob {
         /// All files of the job, including the cluster's CAs.
         files: Vec<GuestFile>,
     },
-    /// `kubeadm join`.
     Join {
         node: NodeSpec,
         server: Ipv4Addr,
@@ -104,7 +101,6 @@ pub(crate) fn ca(files: &[GuestFile]) -> Option<&[u8]> {
         .map(|file| file.content.as_slice())
 }
 
-/// Returns each document as text and as a value.
 fn documents_of(content: &[u8]) -> Result<Vec<(String, Value)>, String> {
     let read = |text: &str| serde_saphyr::from_str(text).map_err(|error| error.to_string());
     String::from_utf8_lossy(content)

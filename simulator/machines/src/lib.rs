@@ -25,13 +25,14 @@ mod etcd;
 mod guest_info;
 mod job;
 mod machines;
+mod manifests;
 mod node;
 mod pod_controllers;
+mod state;
 mod timing;
 mod upgrade;
+mod upgrade_artifacts;
 
-pub use control_plane::ApiServerListener;
-pub use guest_info::GuestInfo;
-pub use machines::{Failure, SimulatedMachines};
+pub use state::{ApiServerListener, Failure, GuestInfo, Restored, SimulatedMachines};
 pub use timing::{Timers, Timing};
-pub use upgrade::{Leftover, Restored};
+pub use upgrade_artifacts::Leftover;

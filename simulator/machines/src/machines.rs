@@ -1,105 +1,30 @@
 //! The machines of a simulated host and their jobs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use seedbed_guest_agent::simulated::{Identity, SimulatedGuest, StartedJob};
 use seedbed_hypervisor::DomainSpec;
 use seedbed_hypervisor::in_memory::{GuestRuntime, InMemoryHypervisor};
 use seedbed_kubeadm::{etcd_recovery, node_images, node_settings};
 
-use crate::cluster;
-use crate::control_plane::{ApiServerListener, Cluster};
-use crate::disk_snapshot::DiskSnapshot;
-use crate::guest_info::{self, GuestInfo};
-use crate::job::NodeSpec;
+use crate::state::{
+    ApiServerListener, Boot, Cluster, Disk, Failure, GuestInfo, Inner, RunningMachine, SimulatedMachines,
+    State,
+};
 use crate::timing::{Timers, Timing};
-use crate::upgrade::{Restored, Script, UpgradeArtifacts};
-
-/// The machines of a simulated host. Clones share their state.
-#[derive(Clone)]
-pub struct SimulatedMachines(pub(crate) Arc<Inner>);
-
-pub(crate) struct Inner {
-    timing: Mutex<Timing>,
-    pub(crate) timers: Arc<dyn Timers>,
-    pub(crate) host: OnceLock<Weak<InMemoryHypervisor>>,
-    pub(crate) listener: OnceLock<Arc<dyn ApiServerListener>>,
-    state: Mutex<State>,
-}
-
-#[derive(Default)]
-pub(crate) struct State {
-    /// Content of the root volumes, by volume name.
-    pub(crate) disks: BTreeMap<String, Disk>,
-    /// Snapshots of the root volumes, by volume name.
-    pub(crate) disk_snapshots: BTreeMap<String, DiskSnapshot>,
-    /// The running machines, by domain name.
-    pub(crate) running: BTreeMap<String, RunningMachine>,
-    boot_count: u64,
-    /// Number of API server processes that were started.
-    pub(crate) api_server_processes: u64,
-    started_jobs: Vec<(String, String)>,
-    /// Domains whose kubelet settings the next version rejects.
-    pub(crate) obsolete_settings: BTreeSet<String>,
-    /// How many of the next jobs of a machine fail, and how, by domain name.
-    failures: BTreeMap<String, (u32, Failure)>,
-    pub(crate) restores: Vec<Restored>,
-    /// Domains whose guest agent does not respond.
-    unresponsive: BTreeSet<String>,
-    /// Domains that are disconnected from all other machines.
-    isolated: BTreeSet<String>,
-}
-
-/// How a job fails.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Failure {
-    /// Before it changes anything.
-    Preflight,
-    /// After it did its work.
-    Late,
-    /// It does nothing and never ends.
-    Hang,
-}
-
-#[derive(Clone)]
-pub(crate) struct Disk {
-    pub(crate) os: SimulatedGuest,
-    /// The cluster, if this is the disk of a control plane.
-    pub(crate) cluster: Option<Cluster>,
-    /// The node and the address of its API server.
-    pub(crate) node: Option<(NodeSpec, Ipv4Addr)>,
-    /// Whether the file exists that makes bootstrap jobs skip `kubeadm join`.
-    pub(crate) skips_join: bool,
-    /// Version of the kubelet, if known.
-    pub(crate) kubelet: Option<String>,
-    pub(crate) upgrades: UpgradeArtifacts,
-    pub(crate) guest_info: GuestInfo,
-}
-
-pub(crate) struct RunningMachine {
-    pub(crate) disk: String,
-    boot: u64,
-    agent: bool,
-    suspended: bool,
-    /// Whether the host connects the machine to its network.
-    connected: bool,
-}
+use crate::upgrade::Script;
+use crate::upgrade_artifacts::UpgradeArtifacts;
+use crate::{cluster, guest_info};
 
 impl RunningMachine {
     /// Returns true if the guest runs and its host connects it to its network.
     fn is_online(&self) -> bool {
         !self.suspended && self.connected
     }
-}
-
-/// One boot of a machine. Pending work of an earlier boot is dropped.
-#[derive(Clone)]
-pub(crate) struct Boot {
-    pub(crate) domain: String,
-    pub(crate) number: u64,
 }
 
 impl std::fmt::Debug for SimulatedMachines {
@@ -132,11 +57,11 @@ impl SimulatedMachines {
 
     /// Sets the durations of operations that start from now on.
     pub fn set_timing(&self, timing: Timing) {
-        *self.0.timing.lock().unwrap_or_else(PoisonError::into_inner) = timing;
+        *self.0.timing.lock() = timing;
     }
 
     pub(crate) fn timing(&self) -> Timing {
-        self.0.timing.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.timing.lock().clone()
     }
 
     /// Makes the next `times` jobs of a machine fail.
@@ -233,7 +158,7 @@ impl SimulatedMachines {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock()
     }
 
     pub(crate) fn after(&self, delay: Duration, work: impl FnOnce(&Self) + Send + 'static) {

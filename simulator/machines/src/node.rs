@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use crate::cluster;
-use crate::machines::{Boot, SimulatedMachines, State};
+use crate::state::{Boot, SimulatedMachines, State};
 
 impl SimulatedMachines {
     /// Returns name and kubelet version of each node whose machine runs.

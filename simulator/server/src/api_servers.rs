@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use http_body_util::StreamBody;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
+use parking_lot::Mutex;
 use seedbed_guest_agent::GuestFile;
 use seedbed_pki::{CertificateAuthority, Lifetime};
 use seedbed_simulated_apiserver::{ApiServer, Body};
@@ -28,7 +29,6 @@ use tower::Service;
 
 use crate::access::Caller;
 
-/// Port of each API server.
 const PORT: u16 = 6443;
 /// Lifetime of serving certificates: one year, as with kubeadm.
 const LIFETIME: Duration = Duration::from_hours(365 * 24);
@@ -66,8 +66,8 @@ impl ApiServerListener for ApiServers {
 }
 
 impl ApiServers {
-    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<Ipv4Addr, AbortHandle>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, HashMap<Ipv4Addr, AbortHandle>> {
+        self.0.lock()
     }
 }
 

@@ -1,8 +1,9 @@
 //! The simulated hosts, by name.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use seedbed_hypervisor::in_memory::InMemoryHypervisor;
 use seedbed_hypervisor::simulator_client::wire::Settings;
 use seedbed_simulated_machines::{SimulatedMachines, Timing};
@@ -30,7 +31,7 @@ impl Hosts {
     /// Returns the host with this name and applies the settings. Creates an empty host if it does not exist; without
     /// settings, returns `None` instead.
     pub(crate) fn get(&self, name: &str, settings: Option<&Settings>) -> Option<Host> {
-        let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hosts = self.hosts.lock();
         let Some(settings) = settings else {
             return hosts.get(name).cloned();
         };

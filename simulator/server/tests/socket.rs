@@ -31,10 +31,14 @@ fn settings() -> Settings {
 
 /// Starts a simulator on a socket of its own.
 fn socket(name: &str) -> PathBuf {
-    let folder = std::env::temp_dir().join(format!("seedbed-simulator-{}", std::process::id()));
-    let socket = folder.join(name);
+    let folder = tempfile::tempdir().unwrap();
+    let socket = folder.path().join(name);
     let listener = server::bind(&socket).unwrap();
-    tokio::spawn(server::serve(listener, Arc::new(Hosts::default())));
+    tokio::spawn(async move {
+        // The folder is removed when the test's runtime drops this task.
+        let _folder = folder;
+        server::serve(listener, Arc::new(Hosts::default())).await
+    });
     socket
 }
 

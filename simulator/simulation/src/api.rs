@@ -153,6 +153,7 @@ fn describe_call(instance: &str, boundary: Boundary, request: &Request<Bytes>) -
         instance: instance.to_owned(),
         boundary,
         verb: verb.to_owned(),
+        host_verb: None,
         object: path.to_owned(),
         detail: parameter("labelSelector=")
             .or_else(|| parameter("fieldSelector="))
@@ -164,7 +165,6 @@ fn describe_call(instance: &str, boundary: Boundary, request: &Request<Bytes>) -
     }
 }
 
-/// Returns the timeout of a watch.
 fn watch_timeout(request: &Request<Bytes>) -> Duration {
     let query = request.uri().query().unwrap_or_default();
     query

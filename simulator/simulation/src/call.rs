@@ -3,16 +3,14 @@
 use std::fmt;
 use std::time::Duration;
 
-use seedbed_hypervisor::Owner;
+use seedbed_hypervisor::{Owner, Verb};
 
 /// The system that receives a call.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Boundary {
-    /// The API server of the seed cluster.
     SeedApi,
     /// The API server of a child cluster, by address.
     ChildApi(String),
-    /// A host, by name.
     Host(String),
 }
 
@@ -29,12 +27,13 @@ impl fmt::Display for Boundary {
 /// A call from the operator to another system.
 #[derive(Debug, Clone)]
 pub struct Call {
-    /// Name of the calling operator instance.
     pub instance: String,
     /// The called system.
     pub boundary: Boundary,
     /// An HTTP method, `WATCH`, or a method of the host.
     pub verb: String,
+    /// The method of the host, for checks that have to name every one.
+    pub host_verb: Option<Verb>,
     /// The URL path, or the name of a resource on the host.
     pub object: String,
     /// Further details, such as a selector or the name of a guest agent command. Never a secret.
@@ -137,7 +136,6 @@ pub trait Interceptor: Send + Sync + 'static {
         delay
     }
 
-    /// Called before a call is executed.
     fn before_call(&self, _: &Call) {}
 
     /// Called after a call was executed, with a short description of its response.

@@ -1,9 +1,10 @@
 //! Passes the operator's calls to the simulated systems.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::pending;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::call::{Call, CallBehavior, CallOutcome, InjectedError, Interceptor};
@@ -18,7 +19,6 @@ pub(crate) struct CallDispatcher {
 
 /// Creates and describes responses for one kind of call.
 pub(crate) struct CallAdapter<T> {
-    /// Creates the response for an injected error.
     pub(crate) error_response: fn(&Call, &InjectedError) -> T,
     /// Describes a response in the log.
     pub(crate) describe: fn(&T) -> String,
@@ -38,13 +38,12 @@ impl CallDispatcher {
     pub(crate) fn note(&self, what: &str) {
         use std::fmt::Write as _;
         let at = self.started.elapsed();
-        let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut log = self.log.lock();
         let _ = writeln!(log, "{:>9}.{:03} {what}", at.as_secs(), at.subsec_millis());
     }
 
-    /// Returns the log.
     pub(crate) fn log(&self) -> String {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.log.lock().clone()
     }
 
     /// Executes a call as the interceptor decides.

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use seedbed_hypervisor::in_memory::InMemoryHypervisor;
+use parking_lot::Mutex;
+use seedbed_hypervisor::in_memory::{GuestRuntime as _, InMemoryHypervisor};
 use seedbed_hypervisor::{EventKind, HostEvent, HostInfo, Hypervisor, Inventory};
 use seedbed_operator::runtime::{Clock, VirtualClock};
 use seedbed_simulated_apiserver::{
@@ -25,7 +26,6 @@ use crate::host::ConnectionState;
 use crate::operator::Operator;
 use crate::{Rng, objects, other_seed};
 
-/// Namespace of all namespaced objects.
 pub const NAMESPACE: &str = "default";
 /// Interval of the garbage collector.
 const GC_INTERVAL: Duration = Duration::from_millis(500);
@@ -41,7 +41,6 @@ pub struct Settings {
     pub hosts: BTreeMap<String, String>,
     /// Durations of operations in machines.
     pub timing: Timing,
-    /// Memory of each host in bytes.
     pub memory_bytes: u64,
     /// True if operator instances elect a leader. Otherwise each works immediately.
     pub election: bool,
@@ -68,11 +67,8 @@ impl Settings {
     }
 }
 
-/// A simulated host.
 pub struct Host {
-    /// The hypervisor.
     pub simulated: Arc<InMemoryHypervisor>,
-    /// The machines.
     pub machines: SimulatedMachines,
     pub(crate) connection: Arc<ConnectionState>,
 }
@@ -94,7 +90,7 @@ pub(crate) struct Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        let collector = self.collector.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let collector = self.collector.get_mut();
         if let Some(collector) = collector {
             collector.abort();
         }
@@ -172,7 +168,7 @@ impl Environment {
                 }
             }
         });
-        *self.0.collector.lock().unwrap_or_else(PoisonError::into_inner) = Some(collector.abort_handle());
+        *self.0.collector.lock() = Some(collector.abort_handle());
     }
 
     /// Starts an operator instance, which runs until the returned value is dropped.
@@ -190,12 +186,10 @@ impl Environment {
         &self.0.settings
     }
 
-    /// Returns the API server of the seed cluster.
     pub fn api(&self) -> &ApiServer {
         &self.0.api
     }
 
-    /// Returns the hosts by name.
     pub fn hosts(&self) -> &BTreeMap<String, Host> {
         &self.0.hosts
     }
@@ -225,6 +219,19 @@ impl Environment {
         self.0.dispatcher.log()
     }
 
+    /// Deletes the domain and the volumes of a `DevMachine`, as a user of its host could.
+    pub fn lose_machine(&self, machine: &Value) {
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        let host = &self.hosts()[&text(&machine["spec"]["hostRef"]["name"])];
+        host.simulated.remove_domain(&text(&machine["status"]["domainName"]));
+        for volume in host.simulated.inventory_snapshot().volumes {
+            if volume.name.contains(&text(&machine["metadata"]["uid"])) {
+                host.simulated.remove_volume(&volume.name);
+                host.machines.disk_deleted(&volume.name);
+            }
+        }
+    }
+
     /// Breaks or restores the connections to a host. Its machines continue to run.
     pub fn set_disconnected(&self, host: &str, lost: bool) {
         let Some(host) = self.0.hosts.get(host) else {
@@ -241,7 +248,7 @@ impl Environment {
 
     /// Starts or ends the loss of all packets to an address.
     pub fn set_partitioned(&self, address: Ipv4Addr, partitioned: bool) {
-        let mut all = self.0.partitioned.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.partitioned.lock();
         if partitioned {
             all.insert(address);
         } else {
@@ -251,7 +258,7 @@ impl Environment {
 
     /// Returns the API server of a child cluster for a client that trusts the given CA (PEM).
     pub(crate) fn child_api(&self, address: Ipv4Addr, ca: &str) -> Result<(ApiServer, u64), ConnectError> {
-        if self.0.partitioned.lock().unwrap_or_else(PoisonError::into_inner).contains(&address) {
+        if self.0.partitioned.lock().contains(&address) {
             return Err(ConnectError::TimedOut);
         }
         let found = self.0.hosts.values().find_map(|host| {
@@ -278,20 +285,18 @@ impl Environment {
             .into_iter()
             .find_map(|machines| Some((machines, machines.api_server_of_member(member)?)));
         let (machines, api_server) = found.ok_or(ConnectError::Refused)?;
-        if self.0.partitioned.lock().unwrap_or_else(PoisonError::into_inner).contains(&api_server) {
+        if self.0.partitioned.lock().contains(&api_server) {
             return Err(ConnectError::TimedOut);
         }
         machines.etcd(member, method, body).ok_or(ConnectError::Refused)
     }
 
-    /// Creates an object in the seed cluster.
     pub fn create(&self, object: Value) -> Result<Value, ApiError> {
         let kind = self.kind(object["kind"].as_str().unwrap_or_default());
         let namespace = namespace_of(&kind);
         self.0.api.with(|store| store.create(&kind, namespace, object, self.now()))
     }
 
-    /// Deletes an object.
     pub fn delete(&self, kind: &str, name: &str) -> Result<Value, ApiError> {
         self.delete_with(kind, name, &Preconditions::default())
     }
@@ -331,7 +336,6 @@ impl Environment {
         self.0.api.with(|store| store.merge(&kind, namespace_of(&kind), name, &none, Subresource::Status))
     }
 
-    /// Lists the objects of a kind.
     pub fn list(&self, kind: &str) -> Vec<Value> {
         self.list_kind(&self.kind(kind))
     }
@@ -352,13 +356,11 @@ impl Environment {
         self.0.api.with(|store| store.list(&kind, "", &Selector::default()).all(condition))
     }
 
-    /// Returns an object, if it exists.
     pub fn get(&self, kind: &str, name: &str) -> Option<Value> {
         let kind = self.kind(kind);
         self.0.api.with(|store| store.get(&kind, namespace_of(&kind), name).ok().cloned())
     }
 
-    /// Returns the status of a condition, if the object has it.
     pub fn condition(&self, kind: &str, name: &str, type_: &str) -> Option<String> {
         let object = self.get(kind, name)?;
         condition(&object, type_).map(str::to_owned)
@@ -386,7 +388,6 @@ impl Environment {
         true
     }
 
-    /// Describes the conditions of all objects, for error messages.
     pub fn describe_conditions(&self) -> String {
         let mut text = String::new();
         for kind in KINDS.map(|(kind, ..)| kind) {
@@ -402,7 +403,6 @@ impl Environment {
         text
     }
 
-    /// Returns a kind by its name.
     pub fn kind(&self, name: &str) -> Kind {
         let plural = match name {
             "NetworkPolicy" => "networkpolicies".to_owned(),
@@ -413,7 +413,6 @@ impl Environment {
     }
 }
 
-/// Returns the status of a condition.
 pub(crate) fn condition<'a>(object: &'a Value, type_: &str) -> Option<&'a str> {
     let conditions = object["status"]["conditions"].as_array()?;
     let condition = conditions.iter().find(|c| c["type"] == type_)?;

@@ -4,7 +4,6 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use seedbed_hypervisor::in_memory::GuestRuntime as _;
 use seedbed_simulated_apiserver::{ApiServer, Selector};
 use serde_json::Value;
 
@@ -21,7 +20,6 @@ pub fn environment() -> Environment {
     Environment::new(Settings::new(VERSION), Arc::new(PassThrough))
 }
 
-/// Runs a future in virtual time.
 pub fn run_in_virtual_time<T>(work: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.expect("a runtime").block_on(work)
@@ -93,7 +91,6 @@ pub fn has_no_finalizers(env: &Environment, upgrade: &str) -> bool {
     upgrade["metadata"]["finalizers"].as_array().is_none_or(Vec::is_empty)
 }
 
-/// Returns the address of the child cluster's API server.
 pub fn child_address(env: &Environment) -> Ipv4Addr {
     let cluster = env.get("DevCluster", "demo").unwrap_or_default();
     sim::api_address(&cluster).expect("the endpoint of cluster demo")
@@ -113,7 +110,6 @@ pub fn create_in_child(env: &Environment, plural: &str, namespace: &str, object:
     })
 }
 
-/// Returns an object in the child cluster.
 pub fn get_in_child(env: &Environment, plural: &str, namespace: &str, name: &str) -> Option<Value> {
     child_api(env)?.with(|store| {
         let kind = store.kinds().by_plural(plural)?;
@@ -130,17 +126,4 @@ pub fn list_in_child(env: &Environment, plural: &str) -> Vec<Value> {
         })
     };
     child_api(env).and_then(list).unwrap_or_default()
-}
-
-/// Deletes the domain and the volumes of a `DevMachine`, as a user of its host could.
-pub fn lose_machine(env: &Environment, machine: &Value) {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let host = &env.hosts()[&text(&machine["spec"]["hostRef"]["name"])];
-    host.simulated.remove_domain(&text(&machine["status"]["domainName"]));
-    for volume in host.simulated.inventory_snapshot().volumes {
-        if volume.name.contains(&text(&machine["metadata"]["uid"])) {
-            host.simulated.remove_volume(&volume.name);
-            host.machines.disk_deleted(&volume.name);
-        }
-    }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use seedbed_hypervisor::{
-    Call as HostCall, EventKind, HostEvent, HostResponse, Hypervisor, HypervisorError, Middleware,
+    Call as HostCall, EventKind, HostEvent, HostResponse, Hypervisor, HypervisorError, Middleware, Verb,
 };
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
@@ -39,7 +39,6 @@ impl ConnectionState {
     }
 }
 
-/// The connection from an operator instance to a host.
 pub(crate) struct HostConnection {
     pub(crate) dispatcher: Arc<CallDispatcher>,
     pub(crate) process: Arc<Process>,
@@ -56,7 +55,8 @@ impl Middleware for HostConnection {
         let call = Call {
             instance: self.process.name().to_owned(),
             boundary: Boundary::Host(self.host.clone()),
-            verb: request.verb.to_owned(),
+            verb: request.verb.to_string(),
+            host_verb: Some(request.verb),
             object: request.object.to_owned(),
             detail: detail(&request),
             owner: request.owner.cloned(),
@@ -64,9 +64,13 @@ impl Middleware for HostConnection {
             is_late: false,
         };
         let limit = match request.verb {
-            "agent_command" => AGENT_LIMIT,
-            "start_domain" | "suspend_domain" | "shutdown_domain" | "destroy_domain" | "ensure_network"
-            | "delete_network" => POWER_LIMIT,
+            Verb::AgentCommand => AGENT_LIMIT,
+            Verb::StartDomain
+            | Verb::SuspendDomain
+            | Verb::ShutdownDomain
+            | Verb::DestroyDomain
+            | Verb::EnsureNetwork
+            | Verb::DeleteNetwork => POWER_LIMIT,
             _ => CALL_LIMIT,
         };
         let adapter = CallAdapter { error_response, describe, limit: Some((limit, timed_out)) };
@@ -96,7 +100,7 @@ impl Middleware for HostConnection {
 /// Returns the details of a call. Of a guest agent command these are only the name, because its arguments can contain
 /// secrets.
 fn detail(request: &HostCall<'_>) -> String {
-    if request.verb != "agent_command" {
+    if request.verb != Verb::AgentCommand {
         return request.detail.to_string();
     }
     let command: Result<serde_json::Value, _> = serde_json::from_str(&request.detail);
@@ -110,11 +114,13 @@ fn error_response<T>(call: &Call, error: &InjectedError) -> Result<T, Hypervisor
             operation,
             message: "lost the connection to the simulated host".to_owned(),
         },
-        InjectedError::Status(_) if call.verb == "agent_command" => HypervisorError::AgentUnresponsive {
-            operation,
-            domain: call.object.clone(),
-            message: "injected by the simulation".to_owned(),
-        },
+        InjectedError::Status(_) if call.host_verb == Some(Verb::AgentCommand) => {
+            HypervisorError::AgentUnresponsive {
+                operation,
+                domain: call.object.clone(),
+                message: "injected by the simulation".to_owned(),
+            }
+        }
         InjectedError::Status(_) => {
             HypervisorError::OperationFailed { operation, message: "injected by the simulation".to_owned() }
         }

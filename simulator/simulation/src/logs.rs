@@ -1,8 +1,9 @@
 //! Captures the operator's logs and panics.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tracing_subscriber::fmt::MakeWriter;
 
 /// Captured logs, and the first panic.
@@ -28,31 +29,25 @@ impl Logs {
             .try_init();
         let captured = logs.clone();
         std::panic::set_hook(Box::new(move |panic| {
-            captured
-                .0
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .panic
-                .get_or_insert_with(|| panic.to_string());
+            captured.0.lock().panic.get_or_insert_with(|| panic.to_string());
         }));
         logs
     }
 
     /// Returns the captured logs.
     pub fn text(&self) -> String {
-        let captured = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let captured = self.0.lock();
         String::from_utf8_lossy(&captured.text).into_owned()
     }
 
-    /// Returns the first panic.
     pub fn first_panic(&self) -> Option<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).panic.clone()
+        self.0.lock().panic.clone()
     }
 }
 
 impl Write for Logs {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut captured = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut captured = self.0.lock();
         captured.text.extend_from_slice(bytes);
         Ok(bytes.len())
     }

@@ -20,7 +20,6 @@ pub fn cluster(name: &str, host: &str, version: &str) -> Value {
     }))
 }
 
-/// Returns a node pool.
 pub fn pool(name: &str, cluster: &str, replicas: u64) -> Value {
     with_defaults::<NodePool>(json!({
         "apiVersion": "seedbed.dev/v1alpha1", "kind": "NodePool", "metadata": {"name": name},
@@ -65,7 +64,6 @@ pub fn host(name: &str, range: &str) -> Value {
     }))
 }
 
-/// Returns a release.
 pub fn release(version: &str) -> Value {
     with_defaults::<KubernetesRelease>(json!({
         "apiVersion": "seedbed.dev/v1alpha1", "kind": "KubernetesRelease", "metadata": {"name": version},

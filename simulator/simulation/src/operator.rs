@@ -1,14 +1,13 @@
 //! An instance of the operator, as its program makes it, on a simulated world.
 
 use std::net::Ipv4Addr;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::SignedDuration;
 use kube::Client;
 use seedbed_hypervisor::{Hypervisor, Unavailable, WithMiddleware};
 use seedbed_operator::child::{ClusterCache, ClusterCredentials, ETCD_PORT};
-use seedbed_operator::controllers;
 use seedbed_operator::health::Health;
 use seedbed_operator::hosts::uploads::Uploads;
 use seedbed_operator::hosts::{ConcurrencyLimit, HostCache};
@@ -18,7 +17,7 @@ use seedbed_operator::process::leader_election::{Election, LeaseName};
 use seedbed_operator::reconcile::Services;
 use seedbed_operator::reconcile::backoff::Backoff;
 use seedbed_operator::runtime::{Clock, Randomness, Settings, Tasks, VirtualClock};
-use seedbed_operator::{ShutdownSignal, run_as_leader};
+use seedbed_operator::{ShutdownSignal, controllers, run_as_leader};
 use tokio::sync::watch;
 
 use crate::Environment;
@@ -53,7 +52,7 @@ impl Operator {
     /// Starts the next instance.
     pub(crate) fn start(world: &Environment) -> Self {
         let number = {
-            let mut started = world.0.started.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut started = world.0.started.lock();
             *started += 1;
             *started
         };
@@ -75,7 +74,6 @@ impl Operator {
         operator
     }
 
-    /// Its name.
     pub fn name(&self) -> &str {
         self.process.name()
     }
@@ -95,7 +93,6 @@ impl Operator {
         self.world.0.dispatcher.kill(&self.process, &format!("{} is killed", self.name()));
     }
 
-    /// Asks it to stop.
     pub fn ask_to_stop(&self) {
         self.world.note(&format!("{} is asked to stop", self.name()));
         self.stop.send_replace(true);
@@ -205,7 +202,6 @@ impl Made {
     }
 }
 
-/// The way to the host of that name.
 fn way(world: &Environment, process: &Arc<Process>, name: &str) -> Arc<dyn Hypervisor> {
     let Some(host) = world.hosts().get(name) else {
         return Arc::new(Unavailable::new("no such host is simulated"));

@@ -2,14 +2,14 @@
 
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use futures::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
 use seedbed_operator::runtime::Tasks;
 use tokio::task::AbortHandle;
 
-/// An operator process.
 pub(crate) struct Process {
     name: String,
     state: Mutex<State>,
@@ -79,7 +79,7 @@ impl Process {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

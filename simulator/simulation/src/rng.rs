@@ -1,9 +1,9 @@
 //! Reproducible random numbers.
 
 use std::io;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use seedbed_operator::runtime::Randomness;
 
 /// A random number generator (`SplitMix64`): it is small, passes the usual tests and has no bad seeds. See Steele, Lea,
@@ -27,7 +27,6 @@ impl Rng {
         Self(other.next_u64())
     }
 
-    /// Returns the next number.
     pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -77,7 +76,7 @@ impl SeededRandomness {
 
 impl Randomness for SeededRandomness {
     fn fill(&self, bytes: &mut [u8]) -> io::Result<()> {
-        let mut rng = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rng = self.0.lock();
         for chunk in bytes.chunks_mut(8) {
             let drawn = rng.next_u64().to_le_bytes();
             chunk.copy_from_slice(&drawn[..chunk.len()]);

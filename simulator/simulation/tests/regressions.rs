@@ -149,7 +149,6 @@ async fn delayed_watches_do_not_cause_repeated_calls() {
     }
 }
 
-/// Returns the names of all objects of a kind in the child cluster.
 fn names_in_child(env: &Environment, plural: &str) -> Vec<String> {
     let objects = list_in_child(env, plural);
     objects.iter().map(|object| object["metadata"]["name"].as_str().unwrap().to_owned()).collect()

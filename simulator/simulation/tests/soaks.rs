@@ -15,7 +15,6 @@ use seedbed_simulation::{Environment, Operator};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-/// An operator and a cluster with one machine.
 struct Run {
     env: Environment,
     _operator: Operator,

@@ -424,7 +424,6 @@ async fn held_pool_keeps_its_version_until_the_next_upgrade() {
     assert_eq!(pool(&env)["status"]["version"], THIRD);
 }
 
-/// Returns the versions with which the workers were created.
 fn versions_of_workers(env: &Environment) -> Vec<String> {
     let workers = env.list("DevMachine").into_iter().filter(|m| m["spec"]["role"] == "Worker");
     let texts = workers.map(|m| m["spec"]["version"].as_str().unwrap().to_owned());

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use seedbed_tests::objects::condition;
-use seedbed_tests::{Case, Objects, TestContext, eventually};
-use serde_json::{Value, json};
-
 use seedbed_tests::fixtures::{
     cluster, delete_clusters, fake_digest, host, namespace_with_host, pool, release, simulated_host, upgrade,
     wait_until_capacity_blocked, with,
 };
+use seedbed_tests::objects::condition;
+use seedbed_tests::{Case, Objects, TestContext, eventually};
+use serde_json::{Value, json};
 
 /// Returns the cases of this module.
 pub fn cases() -> Vec<Case> {

@@ -1,10 +1,9 @@
 //! The output of kubectl: descriptions, columns, scale and wait.
 
+use seedbed_tests::fixtures::{cluster, ensure_release, pool, simulated_host, upgrade};
 use seedbed_tests::objects::describe_conditions;
 use seedbed_tests::{Case, Objects, TestContext, eventually};
 use serde_json::{Value, json};
-
-use seedbed_tests::fixtures::{cluster, ensure_release, pool, simulated_host, upgrade};
 
 /// Returns the cases of this module.
 pub fn cases() -> Vec<Case> {

@@ -3,14 +3,13 @@
 
 use std::fs;
 
-use seedbed_tests::objects::{condition, describe_conditions};
-use seedbed_tests::{Case, Objects, TestContext, eventually};
-use serde_json::{Value, json};
-
 use seedbed_tests::fixtures::{
     VERSION, cluster, delete_clusters, ensure_release, fake_digest, host, namespace_with_host, pool, release,
     upgrade, wait_until_capacity_blocked, with,
 };
+use seedbed_tests::objects::{condition, describe_conditions};
+use seedbed_tests::{Case, Objects, TestContext, eventually};
+use serde_json::{Value, json};
 
 /// Returns the cases of this module.
 pub fn cases() -> Vec<Case> {

@@ -1,9 +1,8 @@
 //! Invalid objects, which the API server rejects with a message that names the field, the value or the rule.
 
+use seedbed_tests::fixtures::{cluster, fake_digest, host, pool, release, simulated_host, upgrade, with};
 use seedbed_tests::{Case, Objects, TestContext};
 use serde_json::{Value, json};
-
-use seedbed_tests::fixtures::{cluster, fake_digest, host, pool, release, simulated_host, upgrade, with};
 
 /// The name of a case, an invalid object, and the expected parts of the error message.
 type InvalidObject = (&'static str, Value, &'static [&'static str]);

@@ -24,7 +24,6 @@ pub struct BackgroundWriter {
     thread: JoinHandle<Written>,
 }
 
-/// The result of a writer.
 #[derive(Debug, Default)]
 pub struct Written {
     /// Names of the objects whose creation the API server acknowledged.
@@ -47,7 +46,6 @@ impl BackgroundWriter {
         Self { stop, thread }
     }
 
-    /// Stops the writer and returns its result.
     pub fn stop(self) -> Written {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().unwrap()

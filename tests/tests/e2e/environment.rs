@@ -10,19 +10,16 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kube::config::Kubeconfig;
 use seedbed_seed::MachineType;
+pub use seedbed_tests::machine_command;
 use seedbed_tests::objects::{condition, describe_conditions};
 use seedbed_tests::{
     OPERATOR_LOG_FILTER, Objects, TestContext, pinned_version, poll_until, repository_root, run_command,
 };
 use serde_json::{Value, json};
 
-pub use seedbed_tests::machine_command;
-
 /// The cluster in the sample manifest.
 pub const CLUSTER: &str = "demo";
-/// The cluster's pool.
 pub const POOL: &str = "demo-workers";
-/// The machine of the cluster's control plane.
 pub const CONTROL_PLANE: &str = "demo-cp-0";
 /// The machine of the cluster's first worker.
 pub const WORKER: &str = "demo-workers-0";
@@ -41,7 +38,7 @@ pub fn sample_manifest() -> PathBuf {
 
 /// Returns true in `make test`.
 pub fn is_short() -> bool {
-    std::env::var("SEEDBED_REAL").is_ok_and(|mode| mode == "short")
+    std::env::var("SEEDBED_E2E_SUITE").is_ok_and(|mode| mode == "short")
 }
 
 /// Returns the version with which the cluster is created, and the target of its upgrades. `make test` starts with a release that needs no
@@ -73,7 +70,6 @@ pub fn seed_objects(ctx: &TestContext) -> Objects {
     Objects::new(ctx.client.clone(), "default")
 }
 
-/// Returns the objects of a child cluster.
 pub async fn child_cluster(ctx: &TestContext, cluster: &str) -> Objects {
     let kubeconfig = kubeconfig(ctx, cluster).await;
     Objects::new(seedbed_tests::client(kubeconfig).await, "default")
@@ -213,7 +209,6 @@ pub async fn run_in_guest(
     .await
 }
 
-/// Returns true if the machines are containers.
 pub fn is_container(ctx: &TestContext) -> bool {
     ctx.env.libvirt_uri() == MachineType::Container.uri()
 }
@@ -239,7 +234,6 @@ pub async fn assert_one_job_per_attempt(ctx: &TestContext, machine: &str) {
     );
 }
 
-/// Returns an object's name.
 pub fn name(object: &Value) -> String {
     object["metadata"]["name"].as_str().unwrap_or_default().to_owned()
 }

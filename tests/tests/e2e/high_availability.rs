@@ -64,7 +64,6 @@ async fn wait_for_reason(ctx: &TestContext, reason: &str) -> String {
     .await
 }
 
-/// Returns the name of the machine.
 async fn cut_power_of_leader(ctx: &TestContext) -> String {
     let leads = format!("{ASK_ETCD}/metrics | grep -qx 'etcd_server_is_leader 1'");
     let leader = machines_where(ctx, "etcd has a leader", 1, &leads).await.remove(0);

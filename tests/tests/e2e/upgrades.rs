@@ -17,7 +17,6 @@ use super::environment::{
 };
 use super::high_availability;
 
-/// The version with which the cluster is created.
 static OLD: LazyLock<String> = LazyLock::new(|| versions().0);
 /// The target version of the upgrades.
 static NEW: LazyLock<String> = LazyLock::new(|| versions().1);

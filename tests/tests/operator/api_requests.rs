@@ -16,7 +16,6 @@ pub fn identity_case() -> Case {
     Case::new("api requests: none is forbidden or unnecessary", no_request_is_forbidden_or_unnecessary)
 }
 
-/// Returns the case of an idle operator.
 pub fn idle_case() -> Case {
     Case::new("api requests: an idle operator writes only its lease", idle_operator_writes_only_its_lease)
 }

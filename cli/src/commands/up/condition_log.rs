@@ -10,7 +10,6 @@ use crate::objects::{Key, State};
 /// A line to print.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Line {
-    /// The object's name.
     pub(super) object: String,
     pub(super) text: String,
     /// Whether the user should still see it later: a result or a problem, and not a step on the way.

@@ -26,7 +26,6 @@ use crate::{
     seed_cluster::SeedCluster, user_kubeconfig,
 };
 
-/// `kubeconfig` is the value of `--kubeconfig`.
 pub(super) async fn up(
     instance: &Instance,
     args: &UpArgs,

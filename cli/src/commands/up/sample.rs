@@ -20,7 +20,6 @@ const CAUSED_BY_USER: [&str; 4] = ["Halted", "Suspended", "Isolated", "Paused"];
 /// What `up` found of the sample.
 #[derive(Default)]
 pub(super) struct Sample {
-    /// The sample's cluster, if it is ready now.
     pub(super) cluster: Option<Key>,
     /// True if the cluster has become ready for the first time.
     pub(super) is_new: bool,

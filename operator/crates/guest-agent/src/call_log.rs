@@ -5,10 +5,12 @@
 //! commands that never contain secrets.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use parking_lot::{Mutex, MutexGuard};
+use seedbed_hypervisor::Verb;
 use seedbed_hypervisor::{
     Call, HostEvent, HostResponse, Hypervisor, HypervisorError, Middleware, WithMiddleware,
 };
@@ -29,7 +31,6 @@ pub fn with_call_log(host: Arc<dyn Hypervisor>) -> Arc<dyn Hypervisor> {
     }
 }
 
-/// Logs an event of a host.
 pub fn log_event(event: &HostEvent) {
     if tracing::enabled!(target: TARGET, tracing::Level::TRACE) {
         let of = event.domain.as_deref().unwrap_or_default();
@@ -51,9 +52,9 @@ impl Middleware for CallLogger {
         call: Call<'_>,
         run: impl Future<Output = Result<HostResponse, HypervisorError>> + Send + 'static,
     ) -> Result<HostResponse, HypervisorError> {
-        let mut line = json!({"call": call.verb, "of": call.object});
+        let mut line = json!({"call": call.verb.to_string(), "of": call.object});
         let command: Option<Value> =
-            (call.verb == "agent_command").then(|| serde_json::from_str(&call.detail).ok()).flatten();
+            (call.verb == Verb::AgentCommand).then(|| serde_json::from_str(&call.detail).ok()).flatten();
         let object = call.object.to_owned();
         let asked = command.as_ref().map(|command| self.asked(&object, command));
         let result = run.await;
@@ -74,7 +75,7 @@ impl Middleware for CallLogger {
 
 impl CallLogger {
     fn lock(&self) -> MutexGuard<'_, HashMap<(String, i64), String>> {
-        self.numbers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.numbers.lock()
     }
 
     /// Returns the description of a process ID or file handle.

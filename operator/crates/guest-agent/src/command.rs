@@ -21,7 +21,6 @@ pub(crate) const MAX_INPUT_BYTES: usize = 90_000;
 /// journal.
 #[derive(Clone)]
 pub struct GuestCommand {
-    /// Description for error messages.
     pub description: String,
     /// Path of the program in the guest.
     pub path: String,

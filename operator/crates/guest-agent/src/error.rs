@@ -16,7 +16,6 @@ pub enum GuestError {
         "{command} in {domain}: invalid response from the guest agent: {reason}; check the version of qemu-guest-agent in the guest image"
     )]
     Malformed {
-        /// The domain.
         domain: String,
         /// The guest agent command.
         command: String,
@@ -26,7 +25,6 @@ pub enum GuestError {
     /// A short command did not end in time. It may still be running.
     #[error("{description} in {domain} did not end within {} s; it may still be running", timeout.as_secs_f32())]
     Unfinished {
-        /// The domain.
         domain: String,
         /// Description of the command.
         description: String,
@@ -36,7 +34,6 @@ pub enum GuestError {
     /// A short command failed.
     #[error("{description} in {domain} failed with exit code {exit_code}: {message}")]
     Failed {
-        /// The domain.
         domain: String,
         /// Description of the command.
         description: String,
@@ -50,7 +47,6 @@ pub enum GuestError {
     Invalid {
         /// The invalid part of the request.
         description: String,
-        /// Its value.
         found: String,
         /// The valid values.
         expected: String,

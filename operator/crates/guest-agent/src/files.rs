@@ -52,7 +52,6 @@ struct Written {
     count: usize,
 }
 
-/// The part of a file to read.
 #[derive(Clone, Copy)]
 enum Part {
     Beginning,

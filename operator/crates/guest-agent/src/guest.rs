@@ -34,7 +34,6 @@ impl Guest {
         Self { host, domain: domain.into(), owner, sleep }
     }
 
-    /// Returns the domain's name.
     pub fn domain(&self) -> &str {
         &self.domain
     }

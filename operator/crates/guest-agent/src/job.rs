@@ -39,7 +39,6 @@ pub struct GuestFile {
     pub path: String,
     /// Permissions, such as `0o600`. The owner is root.
     pub mode: u32,
-    /// Content of the file.
     pub content: Vec<u8>,
 }
 
@@ -61,21 +60,17 @@ impl fmt::Debug for GuestFile {
     }
 }
 
-/// Result of starting a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartOutcome {
-    /// The job was started.
     Started,
     /// A job with this token was started before; nothing was done.
     AlreadyStarted,
 }
 
-/// State of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JobState {
     /// The guest has no job with this token.
     NotStarted,
-    /// The job is running.
     Running {
         /// The last phase in the part of the log that was read.
         phase: Option<String>,
@@ -86,7 +81,6 @@ pub enum JobState {
     Succeeded,
     /// The job ended with another exit code.
     Failed {
-        /// The exit code.
         exit_code: i32,
         /// The last phase in the part of the log that was read.
         phase: Option<String>,

@@ -14,15 +14,7 @@ use crate::{Guest, GuestCommand, GuestError};
 const PHASE_WINDOW: usize = 16 * 1024;
 const SMALL_FILE: usize = 4096;
 const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
-/// Reads the result after the unit's state: if the unit ended before the first command, its result exists by
-/// the second.
-pub(crate) const UNIT_STATUS_SCRIPT: &str = r#"systemctl show --property=ActiveState,SubState --value "seedbed-$1.service" || exit 1
-record=/var/lib/seedbed/jobs/$1
-if [ -e "$record/result" ]; then
-  cat "$record/result"
-elif [ ! -e "$record/started" ] && [ "$(cat "$record/boot")" = "$(cat /proc/sys/kernel/random/boot_id)" ]; then
-  echo queued
-fi"#;
+pub(crate) const UNIT_STATUS_SCRIPT: &str = include_str!("unit-status.sh");
 /// Output of [`UNIT_STATUS_SCRIPT`] for a unit that waits until the guest has finished booting.
 pub(crate) const QUEUED: &str = "queued";
 

@@ -1,3 +1,4 @@
+#!/bin/bash
 # Runs a job in its systemd unit: bash run.sh TOKEN
 token=$1
 record=/var/lib/seedbed/jobs/$token

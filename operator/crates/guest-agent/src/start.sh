@@ -1,3 +1,4 @@
+#!/bin/sh
 # Unpacks a job and starts it as a systemd unit: sh -c START sh TOKEN ARCHIVE (- for standard input)
 set -eu
 umask 077

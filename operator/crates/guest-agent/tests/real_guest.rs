@@ -76,7 +76,6 @@ impl ByteSource for LocalFile {
     }
 }
 
-/// The objects that the test creates on the host.
 struct Made {
     host: Arc<Libvirt>,
     owner: Owner,

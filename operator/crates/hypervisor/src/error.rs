@@ -47,7 +47,6 @@ pub enum HypervisorError {
     Conflict {
         /// The attempted operation.
         operation: String,
-        /// The existing object.
         object: String,
         /// Its owner or settings.
         found: String,
@@ -65,9 +64,7 @@ pub enum HypervisorError {
     AgentUnresponsive {
         /// The attempted operation.
         operation: String,
-        /// The domain's name.
         domain: String,
-        /// The host's error.
         message: String,
     },
     /// The host reported an error.
@@ -75,7 +72,6 @@ pub enum HypervisorError {
     OperationFailed {
         /// The attempted operation.
         operation: String,
-        /// The host's error.
         message: String,
     },
     /// The source of an upload cannot be read or has unexpected content.

@@ -5,6 +5,7 @@
 //! belongs to another owner, the call changes nothing and returns [`HypervisorError::Conflict`]. A failed
 //! read is an error; `None` means that the host reported the object as missing.
 
+mod capabilities;
 #[cfg(feature = "conformance")]
 pub mod conformance;
 #[cfg(any(feature = "libvirt", feature = "in-memory"))]
@@ -22,10 +23,11 @@ pub mod simulator_client;
 mod types;
 mod unavailable;
 
+pub use capabilities::Capabilities;
 pub use error::{BUSY_MESSAGE, HypervisorError};
 pub use hypervisor::Hypervisor;
 pub use middleware::{Call, Middleware, WithMiddleware};
-pub use request::{HostRequest, HostResponse};
+pub use request::{HostRequest, HostResponse, Verb};
 pub use types::{
     AttachedDisk, Boot, ByteSource, DiskSpec, DomainInfo, DomainSpec, DomainType, EventKind, HostEvent,
     HostInfo, Inventory, NetworkInfo, NetworkSpec, NicSpec, Owner, PowerState, Reservation, VolumeFormat,

@@ -7,13 +7,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use tokio::sync::broadcast;
 
-use crate::{HostEvent, HostRequest, HostResponse, Hypervisor, HypervisorError, Owner};
+use crate::{HostEvent, HostRequest, HostResponse, Hypervisor, HypervisorError, Owner, Verb};
 
 /// The call that a middleware handles.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call<'a> {
-    /// Name of the [`Hypervisor`] method.
-    pub verb: &'static str,
+    pub verb: Verb,
     /// Name of the domain, network or volume; empty if the call concerns the whole host.
     pub object: &'a str,
     /// Owner that the call was made for, if the method has one.
@@ -54,71 +53,43 @@ impl<A: Middleware> WithMiddleware<A> {
     }
 }
 
-fn read_call<'a>(verb: &'static str, object: &'a str) -> Call<'a> {
-    Call { verb, object, owner: None, detail: Cow::Borrowed(""), changes: false }
-}
-
-fn write_call<'a>(verb: &'static str, object: &'a str, owner: Option<&'a Owner>) -> Call<'a> {
-    Call { owner, changes: true, ..read_call(verb, object) }
-}
-
 impl<'a> From<&'a HostRequest> for Call<'a> {
     fn from(request: &'a HostRequest) -> Self {
+        use HostRequest as R;
+        let read =
+            |object| Call { verb: request.into(), object, owner: None, detail: "".into(), changes: false };
+        let write = |object, owner, detail| Call { owner, detail, changes: true, ..read(object) };
         match request {
-            HostRequest::Host => read_call("host", ""),
-            HostRequest::Inventory => read_call("inventory", ""),
-            HostRequest::Domain { name } => read_call("domain", name),
-            HostRequest::Network { name } => read_call("network", name),
-            HostRequest::Volume { name } => read_call("volume", name),
-            HostRequest::EnsureNetwork { spec } => Call {
-                detail: spec.cidr.to_string().into(),
-                ..write_call("ensure_network", &spec.name, Some(&spec.owner))
-            },
-            HostRequest::ReserveAddress { network, owner, reservation } => Call {
-                detail: reservation.ip.to_string().into(),
-                ..write_call("reserve_address", network, Some(owner))
-            },
-            HostRequest::ReleaseAddress { network, owner, mac } => {
-                Call { detail: mac.into(), ..write_call("release_address", network, Some(owner)) }
+            R::Host | R::Inventory => read(""),
+            R::Domain { name } | R::Network { name } | R::Volume { name } => read(name),
+            R::EnsureNetwork { spec } => write(&spec.name, Some(&spec.owner), spec.cidr.to_string().into()),
+            R::DefineDomain { spec } => write(&spec.name, Some(&spec.owner), spec.uuid.to_string().into()),
+            R::CreateVolume { spec } => write(&spec.name, None, "".into()),
+            R::UploadVolume { name, .. } | R::DeleteVolume { name } => write(name, None, "".into()),
+            R::ReserveAddress { network, owner, reservation } => {
+                write(network, Some(owner), reservation.ip.to_string().into())
             }
-            HostRequest::DeleteNetwork { name, owner } => write_call("delete_network", name, Some(owner)),
-            HostRequest::CreateVolume { spec } => write_call("create_volume", &spec.name, None),
-            HostRequest::UploadVolume { name, .. } => write_call("upload_volume", name, None),
-            HostRequest::DeleteVolume { name } => write_call("delete_volume", name, None),
-            HostRequest::DefineDomain { spec } => Call {
-                detail: spec.uuid.to_string().into(),
-                ..write_call("define_domain", &spec.name, Some(&spec.owner))
-            },
-            HostRequest::ResizeDomain { name, owner, .. } => write_call("resize_domain", name, Some(owner)),
-            HostRequest::StartDomain { name, owner } => write_call("start_domain", name, Some(owner)),
-            HostRequest::ShutdownDomain { name, owner } => write_call("shutdown_domain", name, Some(owner)),
-            HostRequest::SuspendDomain { name, owner } => write_call("suspend_domain", name, Some(owner)),
-            HostRequest::SetLink { domain, owner, connected, .. } => Call {
-                detail: if *connected { "connected" } else { "disconnected" }.into(),
-                ..write_call("set_link", domain, Some(owner))
-            },
-            HostRequest::DestroyDomain { name, owner } => write_call("destroy_domain", name, Some(owner)),
-            HostRequest::UndefineDomain { name, owner } => write_call("undefine_domain", name, Some(owner)),
-            HostRequest::DisownDomain { name, owner } => write_call("disown_domain", name, Some(owner)),
-            HostRequest::DisownNetwork { name, owner } => write_call("disown_network", name, Some(owner)),
-            HostRequest::CreateSnapshot { domain, owner } => {
-                write_call("create_snapshot", domain, Some(owner))
+            R::SetLink { domain, owner, connected, .. } => {
+                write(domain, Some(owner), if *connected { "connected" } else { "disconnected" }.into())
             }
-            HostRequest::CommitSnapshot { domain, owner } => {
-                write_call("commit_snapshot", domain, Some(owner))
+            R::AttachDisk { domain, owner, disk } => write(domain, Some(owner), disk.serial.as_str().into()),
+            R::ReleaseAddress { network: name, owner, mac: detail }
+            | R::DetachDisk { domain: name, owner, serial: detail }
+            | R::AgentCommand { domain: name, owner, command: detail, .. } => {
+                write(name, Some(owner), detail.into())
             }
-            HostRequest::RevertToSnapshot { domain, owner } => {
-                write_call("revert_to_snapshot", domain, Some(owner))
-            }
-            HostRequest::AttachDisk { domain, owner, disk } => {
-                Call { detail: disk.serial.as_str().into(), ..write_call("attach_disk", domain, Some(owner)) }
-            }
-            HostRequest::DetachDisk { domain, owner, serial } => {
-                Call { detail: serial.into(), ..write_call("detach_disk", domain, Some(owner)) }
-            }
-            HostRequest::AgentCommand { domain, owner, command, .. } => {
-                Call { detail: command.into(), ..write_call("agent_command", domain, Some(owner)) }
-            }
+            R::DeleteNetwork { name, owner }
+            | R::ResizeDomain { name, owner, .. }
+            | R::StartDomain { name, owner }
+            | R::ShutdownDomain { name, owner }
+            | R::SuspendDomain { name, owner }
+            | R::DestroyDomain { name, owner }
+            | R::UndefineDomain { name, owner }
+            | R::DisownDomain { name, owner }
+            | R::DisownNetwork { name, owner }
+            | R::CreateSnapshot { domain: name, owner }
+            | R::CommitSnapshot { domain: name, owner }
+            | R::RevertToSnapshot { domain: name, owner } => write(name, Some(owner), "".into()),
         }
     }
 }

@@ -11,8 +11,12 @@ use crate::{
 };
 
 /// A call to a host. Each variant corresponds to a method of [`Hypervisor`](crate::Hypervisor).
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "see the methods of the same name")]
+#[derive(Debug, Clone, Serialize, Deserialize, strum::EnumDiscriminants)]
+#[strum_discriminants(
+    name(Verb),
+    derive(strum::Display, strum::IntoStaticStr, strum::VariantArray),
+    strum(serialize_all = "snake_case")
+)]
 pub enum HostRequest {
     Host,
     Inventory,
@@ -130,7 +134,6 @@ pub enum HostRequest {
     },
 }
 
-/// The response to a [`HostRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HostResponse {
     /// Response to [`HostRequest::Host`].
@@ -150,7 +153,6 @@ pub enum HostResponse {
 }
 
 impl HostRequest {
-    /// Describes the operation for error messages.
     pub fn operation(&self) -> String {
         match self {
             Self::Host => "read host information".to_owned(),

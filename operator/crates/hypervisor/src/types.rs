@@ -14,7 +14,6 @@ pub struct Owner {
     /// The UID of the seed cluster that created the object. Calls that only identify an object need none, and
     /// objects of earlier operators have none.
     pub seed_uid: Option<String>,
-    /// The cluster's namespace.
     pub namespace: String,
     /// The `DevCluster`'s name.
     pub cluster: String,
@@ -53,7 +52,6 @@ impl fmt::Display for Owner {
     }
 }
 
-/// The type of a domain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DomainType {
     /// A virtual machine that uses hardware virtualization (KVM).
@@ -67,7 +65,6 @@ pub enum DomainType {
 /// Versions and resources of a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostInfo {
-    /// The host's name.
     pub hostname: String,
     /// Version of the hypervisor, such as `QEMU 10.0.3`.
     pub hypervisor_version: String,
@@ -75,7 +72,6 @@ pub struct HostInfo {
     pub manager_version: String,
     /// Logical processors.
     pub cpus: u32,
-    /// Memory in bytes.
     pub memory_bytes: u64,
     /// Size of the storage pool in bytes.
     pub pool_capacity_bytes: u64,
@@ -90,41 +86,32 @@ pub struct Inventory {
     pub domains: Vec<DomainInfo>,
     /// All networks, active or not.
     pub networks: Vec<NetworkInfo>,
-    /// All volumes of the pool.
     pub volumes: Vec<VolumeInfo>,
 }
 
-/// Power state of a domain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PowerState {
-    /// The guest is running.
     Running,
     /// The guest is suspended.
     Paused,
-    /// The guest is off.
     Off,
     /// The guest crashed, and its state was preserved.
     Crashed,
 }
 
-/// The observed state of a domain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomainInfo {
-    /// Name on the host.
     pub name: String,
-    /// UUID.
     pub uuid: Uuid,
     /// Owner; `None` without Seedbed's metadata.
     pub owner: Option<Owner>,
     /// Hash of the spec that the domain was defined from; `None` without Seedbed's metadata.
     pub spec_hash: Option<String>,
-    /// Power state.
     pub power: PowerState,
     /// Whether all network cards are connected to their networks. Always true if the domain is off.
     pub connected: bool,
     /// Whether the guest agent has opened its channel; `None` if the host cannot tell.
     pub agent_connected: Option<bool>,
-    /// Memory in bytes.
     pub memory_bytes: u64,
     /// Virtual processors.
     pub cpus: u32,
@@ -135,10 +122,8 @@ pub struct DomainInfo {
     pub has_snapshot: Option<bool>,
 }
 
-/// The observed state of a network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkInfo {
-    /// Name on the host.
     pub name: String,
     /// Owner; `None` without Seedbed's metadata.
     pub owner: Option<Owner>,
@@ -160,10 +145,8 @@ impl NetworkInfo {
     }
 }
 
-/// The observed state of a volume.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeInfo {
-    /// Name in the pool.
     pub name: String,
     /// Virtual size in bytes.
     pub capacity_bytes: u64,
@@ -177,7 +160,6 @@ pub struct VolumeInfo {
 /// The NAT network of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkSpec {
-    /// Name on the host.
     pub name: String,
     /// Name of the bridge on the host: at most 15 characters (the kernel's limit for interfaces).
     pub bridge: String,
@@ -192,16 +174,13 @@ pub struct NetworkSpec {
     /// Initial DHCP reservations. They are not compared with those of an existing network, which may have
     /// more.
     pub reservations: Vec<Reservation>,
-    /// Owner.
     pub owner: Owner,
 }
 
 /// A DNS domain with one address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WildcardDomain {
-    /// Name of the domain.
     pub name: String,
-    /// Address of the domain.
     pub address: Ipv4Addr,
     /// Whether only the domain itself has the address. Otherwise, all names below it have it too.
     #[serde(default)]
@@ -223,7 +202,6 @@ pub struct Reservation {
     pub hostname: String,
 }
 
-/// Format of a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VolumeFormat {
     /// QEMU's copy-on-write format.
@@ -232,14 +210,11 @@ pub enum VolumeFormat {
     Raw,
 }
 
-/// A volume to create.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeSpec {
-    /// Name in the pool.
     pub name: String,
     /// Virtual size in bytes.
     pub capacity_bytes: u64,
-    /// Format.
     pub format: VolumeFormat,
     /// Name of a complete qcow2 volume in the same pool whose content the new volume starts with.
     pub backing: Option<String>,
@@ -268,12 +243,9 @@ pub enum Boot {
     Disk,
 }
 
-/// A disk of a domain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSpec {
-    /// Volume in the pool.
     pub volume: String,
-    /// Format of the volume.
     pub format: VolumeFormat,
     /// Whether the guest can only read the disk.
     pub read_only: bool,
@@ -287,7 +259,6 @@ pub struct DiskSpec {
 pub struct AttachedDisk {
     /// Volume in the pool, which has to be complete.
     pub volume: String,
-    /// Format of the volume.
     pub format: VolumeFormat,
     /// Identifies the disk in the domain and in the guest, as `/dev/disk/by-id/virtio-<serial>`.
     pub serial: String,
@@ -313,7 +284,6 @@ impl AttachedDisk {
 /// A network card of a domain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NicSpec {
-    /// Network on the host.
     pub network: String,
     /// MAC address in lower case, with colons.
     pub mac: String,
@@ -322,17 +292,14 @@ pub struct NicSpec {
 /// A domain to define.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomainSpec {
-    /// Name on the host.
     pub name: String,
     /// Stable UUID of the domain.
     pub uuid: Uuid,
-    /// Owner.
     pub owner: Owner,
     /// Hash of the spec that the domain is defined from.
     pub spec_hash: String,
     /// Virtual processors.
     pub cpus: u32,
-    /// Memory in bytes.
     pub memory_bytes: u64,
     /// Type of the domain. The driver behind the connection determines which types are possible.
     pub domain_type: DomainType,
@@ -344,16 +311,13 @@ pub struct DomainSpec {
     pub nics: Vec<NicSpec>,
 }
 
-/// An event on a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostEvent {
     /// The affected domain; `None` if the event concerns the whole host.
     pub domain: Option<String>,
-    /// Type of the event.
     pub kind: EventKind,
 }
 
-/// Type of a host event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EventKind {
     /// A domain was started, stopped, suspended, resumed, defined or undefined, or it crashed: read it again.
@@ -372,6 +336,5 @@ pub enum EventKind {
 pub trait ByteSource: Debug + Send + Sync + 'static {
     /// Opens the source at its beginning and returns its length in bytes.
     fn open(&self) -> io::Result<(Box<dyn Read + Send>, u64)>;
-    /// Returns the source's name for messages.
     fn describe(&self) -> String;
 }

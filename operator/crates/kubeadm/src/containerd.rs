@@ -18,24 +18,19 @@ pub(crate) const PROXY_DROP_IN: &str = "/etc/systemd/system/containerd.service.d
 /// A setting for containerd is invalid.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ContainerdError {
-    /// The name of a registry is invalid.
     #[error(
         "invalid registryMirrors[{index}].registry: found {found:?}, expected a host with an optional port, for example docker.io or registry.example:5000, or _default"
     )]
     Registry {
-        /// The index in the list.
         index: usize,
         /// The invalid name.
         found: String,
     },
-    /// The URL of a mirror is invalid.
     #[error(
         "invalid endpoint in registryMirrors[{index}] ({registry}): found {found:?}, expected a URL that starts with http:// or https://"
     )]
     Endpoint {
-        /// The index in the list.
         index: usize,
-        /// The registry.
         registry: String,
         /// The invalid URL.
         found: String,
@@ -45,7 +40,6 @@ pub enum ContainerdError {
         "invalid trustedCAs[{index}].name: found {found:?}, expected lower-case letters, digits, - and ., starting with a letter or digit"
     )]
     CaName {
-        /// The index in the list.
         index: usize,
         /// The invalid name.
         found: String,
@@ -55,7 +49,6 @@ pub enum ContainerdError {
         "invalid trustedCAs[{index}].pem ({name}): found no PEM block CERTIFICATE; provide the certificate in PEM format"
     )]
     CaPem {
-        /// The index in the list.
         index: usize,
         /// The name of the CA.
         name: String,

@@ -1,4 +1,3 @@
-# shellcheck shell=bash
 # Prints the last error of the kubelet or of a static pod, if it keeps ending. It changes nothing.
 shopt -s nullglob
 root=${1:-}

@@ -29,6 +29,7 @@ pub mod job;
 pub mod node_images;
 pub mod node_settings;
 pub mod patch;
+mod shell;
 pub mod timing;
 pub mod upgrade;
 mod virtual_ip;

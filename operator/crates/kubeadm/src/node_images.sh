@@ -1,7 +1,5 @@
-# shellcheck shell=bash
 # Gives a node the images in the file $wanted, and removes those that an earlier run gave it and the file no longer has. Each line is
 # NAME:TAG@DIGEST. The script can run again after a failure or a power cut.
-# shellcheck disable=SC2154 # node_images.rs sets the variables
 set -euo pipefail
 exec 9>/var/lib/seedbed/images.lock
 flock --timeout 600 9

@@ -1,6 +1,5 @@
-# shellcheck shell=bash
 # Gives a running node the SSH keys and the files of containerd in $input. It can run again after a failure or a power cut.
-# shellcheck disable=SC2154 # node_settings.rs sets the variables; $root is empty except in tests
+# $root is empty except in tests
 set -euo pipefail
 shopt -s nullglob
 state=$root/var/lib/seedbed

@@ -23,14 +23,12 @@ pub enum SettingTarget {
     ControllerManagerArgument,
     /// An argument of kube-scheduler.
     SchedulerArgument,
-    /// An argument of etcd.
     EtcdArgument,
     /// An argument of etcd 3.6 and later, which Kubernetes uses since version 1.34. Older versions of etcd do not start with
     /// this argument.
     Etcd36Argument,
     /// An environment variable of etcd, kube-apiserver, kube-controller-manager and kube-scheduler.
     StaticPodEnvironment,
-    /// A field of `KubeletConfiguration`.
     KubeletConfiguration,
     /// A flag of the kubelet that has no field in its configuration.
     KubeletFlag,
@@ -44,21 +42,17 @@ pub enum SettingTarget {
     ContainerdImages,
     /// A field of the probes of the control plane's static pods, as `<probe>.<field>`.
     StaticPodProbe,
-    /// A field of the probes of CoreDNS, as `<probe>.<field>`.
     CoreDnsProbe,
 }
 
 /// One setting that differs between the profiles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimingSetting {
-    /// The target of the setting.
     pub target: SettingTarget,
-    /// The name of the setting.
     pub name: &'static str,
     /// The value in `Standard`: the default of Kubernetes 1.35 and containerd 2.3. Empty if the environment variable is not
     /// set. Seedbed does not write this value to any file.
     pub standard: &'static str,
-    /// The value in `Relaxed`.
     pub relaxed: &'static str,
     /// The reason for the change, and its drawbacks.
     pub reason: &'static str,

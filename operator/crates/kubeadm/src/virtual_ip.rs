@@ -11,16 +11,8 @@ use seedbed_guest_agent::GuestFile;
 const CONFIGURATION: &str = "/etc/keepalived/keepalived.conf";
 const CHECK: &str = "/etc/keepalived/check-api-server";
 
-/// Succeeds if the API server accepts connections, and the local etcd answers requests that need a quorum.
-const CHECK_SCRIPT: &str = concat!(
-    "#!/bin/bash\n",
-    include_str!("etcd-probes.sh"),
-    r#"exec 3<>/dev/tcp/127.0.0.1/6443 4<>"$etcd_probes" || exit 1
-printf 'GET /readyz HTTP/1.0\r\n\r\n' >&4
-read -r -t 3 _ status _ <&4
-[ "$status" = 200 ]
-"#
-);
+const CHECK_SCRIPT: &str =
+    concat!("#!/bin/bash\n", include_str!("etcd-probes.sh"), include_str!("check-api-server.sh"));
 
 /// Returns the files of a control plane node that can get this address.
 pub fn files(address: Ipv4Addr, timing: TimingProfile) -> Vec<GuestFile> {

@@ -45,7 +45,7 @@ fn join_control_plane() {
     let mut job = job::join_control_plane(render_join(&input).unwrap(), &pki, &machine).unwrap();
     assert!(job.files.iter().any(|file| file.path.ends_with("/etc/kubernetes/pki/etcd/ca.key")));
     job.files.retain(|file| !file.path.contains("/pki/"));
-    insta::assert_snapshot!(listing(&job.files) + &job.script);
+    insta::assert_snapshot!(listing(&job.files) + variables(&job.script));
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn machine(name: &str, last: u8) -> Machine {
 #[test]
 fn worker_script() {
     let config = render_join(&join(TimingProfile::Standard)).unwrap();
-    insta::assert_snapshot!(job::join(config, &machine("demo-workers-0", 11)).unwrap().script);
+    insta::assert_snapshot!(variables(&job::join(config, &machine("demo-workers-0", 11)).unwrap().script));
 }
 
 #[test]
@@ -135,7 +135,12 @@ fn control_plane_script() {
         &machine,
     )
     .unwrap();
-    insta::assert_snapshot!(job.script);
+    insta::assert_snapshot!(variables(&job.script));
     let paths: Vec<_> = job.files.iter().map(|file| format!("{:04o} {}", file.mode, file.path)).collect();
     insta::assert_snapshot!("control_plane_files", paths.join("\n"));
+}
+
+/// Returns the part of a script that is not the same for every machine.
+fn variables(script: &str) -> &str {
+    script.strip_suffix(include_str!("../src/job/bootstrap.sh")).unwrap()
 }

@@ -16,11 +16,11 @@ fn skipped_kube_proxy_is_never_created() {
     input.patches = vec![strategic(KubeadmDocument::InitConfiguration, "skipPhases: [addon/kube-proxy]")];
     let pki = ClusterPki::generate(1_800_000_000).unwrap();
     let job = job::init(render_init(&input).unwrap(), &pki, &[], &machine("demo-cp-0", 10)).unwrap();
-    let commands: Vec<&str> = job.script.lines().filter(|line| line.contains("kubeadm init")).collect();
+    let commands = common::skipped_phases(&job.script);
     assert_eq!(commands.len(), 3);
     for command in commands {
         // The phase that prints the bootstrap token is skipped although the patch replaces the list.
-        assert!(command.ends_with(",addon/kube-proxy,show-join-command'"), "{command}");
+        assert!(command.ends_with(",addon/kube-proxy,show-join-command"), "{command}");
     }
 }
 

@@ -170,11 +170,9 @@ fn relaxed_profile_applies_to_coredns() {
 fn skipped_phases() -> Vec<Vec<String>> {
     let config = render_init(&init(TimingProfile::Standard)).unwrap();
     let pki = ClusterPki::generate(1_800_000_000).unwrap();
-    job::init(config, &pki, &[], &machine("demo-cp-0", 10))
-        .unwrap()
-        .script
-        .lines()
-        .filter_map(|line| line.split_once("--skip-phases '")?.1.strip_suffix('\''))
+    let job = job::init(config, &pki, &[], &machine("demo-cp-0", 10)).unwrap();
+    common::skipped_phases(&job.script)
+        .into_iter()
         .map(|list| list.split(',').map(str::to_owned).collect())
         .collect()
 }

@@ -11,19 +11,12 @@ use serde_json::{Value, json};
 
 const KEYS: &str = "/home/debian/.ssh/authorized_keys";
 
-struct Guest(PathBuf);
-
-impl Drop for Guest {
-    fn drop(&mut self) {
-        fs::remove_dir_all(&self.0).unwrap();
-    }
-}
+struct Guest(tempfile::TempDir);
 
 impl Guest {
     /// Returns a guest that was created with the key `AAAAfirst` and these settings.
-    fn new(name: &str, settings: Value) -> Self {
-        let guest =
-            Self(std::env::temp_dir().join(format!("seedbed-settings-{name}-{}", std::process::id())));
+    fn new(settings: Value) -> Self {
+        let guest = Self(tempfile::tempdir().unwrap());
         guest.write(
             "/var/lib/cloud/instance/user-data.txt",
             "ssh_authorized_keys:\n- ssh-rsa AAAAfirst a@b\n",
@@ -38,7 +31,7 @@ impl Guest {
     }
 
     fn path(&self, path: &str) -> PathBuf {
-        self.0.join(&path[1..])
+        self.0.path().join(&path[1..])
     }
 
     fn write(&self, path: &str, content: impl AsRef<[u8]>) {
@@ -58,7 +51,7 @@ impl Guest {
         for file in job.files {
             self.write(&file.path, file.content);
         }
-        let root = self.0.display();
+        let root = self.0.path().display();
         let script = job
             .script
             .replace("input='", &format!("input='{root}"))
@@ -82,7 +75,7 @@ fn hosts(registry: &str) -> String {
 
 #[test]
 fn keys_of_the_spec_are_replaced_and_others_stay() {
-    let guest = Guest::new("keys", json!({}));
+    let guest = Guest::new(json!({}));
     guest.write(KEYS, "ssh-rsa AAAAfirst a@b\nssh-rsa AAAAfirstByHand\n");
     assert!(!guest.update(&["ssh-rsa AAAAsecond $(x)\n"], json!({}), &[]));
     assert_eq!(guest.read(KEYS).unwrap(), "ssh-rsa AAAAfirstByHand\nssh-rsa AAAAsecond $(x)\n");
@@ -94,7 +87,7 @@ fn keys_of_the_spec_are_replaced_and_others_stay() {
 
 #[test]
 fn mirrors_change_without_a_restart_and_files_of_users_stay() {
-    let guest = Guest::new("mirrors", mirrors(&["_default", "old.example", "file.example"]));
+    let guest = Guest::new(mirrors(&["_default", "old.example", "file.example"]));
     guest.write(&hosts("hand.example"), "[host.\"http://registry:5000\"]\n");
     guest.write(&hosts("both.example"), "mine");
     let own = [hosts("file.example"), hosts("both.example")];
@@ -110,7 +103,7 @@ fn mirrors_change_without_a_restart_and_files_of_users_stay() {
 
 #[test]
 fn authorities_and_proxy_restart_containerd_once() {
-    let guest = Guest::new("authorities", json!({}));
+    let guest = Guest::new(json!({}));
     let authority = json!({"trustedCAs": [{"name": "a", "pem": "-----BEGIN CERTIFICATE-----"}]});
     let file = "/usr/local/share/ca-certificates/seedbed-a.crt";
     assert!(guest.update(&[], authority.clone(), &[]) && guest.read(file).is_some());

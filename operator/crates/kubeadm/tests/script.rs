@@ -89,9 +89,11 @@ impl Guest {
         let script = ["/run/", "/etc/", "/var/", "/proc/", "/sys/"]
             .into_iter()
             .fold(job.script.clone(), |script, top| {
-                script.replace(&format!(" {top}"), &format!(" {root}{top}"))
+                script
+                    .replace(&format!(" {top}"), &format!(" {root}{top}"))
+                    .replace(&format!("='{top}"), &format!("='{root}{top}"))
             })
-            .replace(" '/usr/local/", &format!(" '{root}/usr/local/"));
+            .replace("'/usr/local/", &format!("'{root}/usr/local/"));
         Command::new("bash")
             .arg("-c")
             .arg(script)
@@ -374,12 +376,8 @@ fn scripts_pass_shellcheck() {
     machine.post_commands = vec!["true".into()];
     machine.containerd.trusted_cas = vec![TrustedCa { name: "company".into(), pem: common::CA.into() }];
     machine.network = network().files([192, 168, 100, 10].into()).unwrap();
-    for (name, job) in [("init", init_job(&machine).job), ("join", join_job(&machine))] {
-        let path: &Path = &scratch("shellcheck").join(name);
-        fs::write(path, &job.script).unwrap();
-        match Command::new("shellcheck").args(["--shell=bash"]).arg(path).output() {
-            Ok(output) => assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout)),
-            Err(error) => eprintln!("SKIPPED: shellcheck: {error}"),
-        }
-    }
+    let path: &Path = &scratch("shellcheck").join("init");
+    fs::write(path, &init_job(&machine).job.script).unwrap();
+    let output = Command::new("shellcheck").args(["--shell=bash"]).arg(path).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
 }

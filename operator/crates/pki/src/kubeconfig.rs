@@ -13,7 +13,6 @@ use crate::{IssuedCertificate, token::BootstrapToken, yaml};
 pub enum Credentials {
     /// A client certificate and its key.
     Certificate(IssuedCertificate),
-    /// A bootstrap token.
     Token(BootstrapToken),
 }
 
@@ -33,7 +32,6 @@ pub struct Kubeconfig {
     pub server: String,
     /// The CA certificate that verifies the API server, in PEM format.
     pub ca_pem: String,
-    /// The credentials of the user.
     pub credentials: Credentials,
     /// The name of the entry in `clusters`.
     pub cluster: String,

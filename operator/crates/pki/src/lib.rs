@@ -41,7 +41,6 @@ pub enum PkiError {
         /// What it should contain.
         expected: &'static str,
     },
-    /// A private key does not match its certificate or public key.
     #[error(
         "cannot use {what}: the private key does not match its certificate or public key; restore both from the same backup"
     )]

@@ -77,8 +77,9 @@ impl fmt::Debug for BootstrapToken {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     proptest! {
         #[test]

@@ -3,7 +3,6 @@
 use serde::Serialize;
 use serde_json::Value;
 
-/// Serializing a value to YAML failed.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "serializing {what} to YAML failed: {source}; this is a bug, report it with the objects that you applied"
@@ -16,7 +15,6 @@ pub struct RenderError {
     pub source: serde_saphyr::ser::Error,
 }
 
-/// Serializes one value to YAML.
 fn to_yaml(what: &str, value: &impl Serialize) -> Result<String, RenderError> {
     let failed = |source| RenderError { what: what.to_owned(), source };
     let mut options = serde_saphyr::ser_options! { prefer_block_scalars: false };
@@ -55,10 +53,11 @@ pub fn documents_to_yaml<'a>(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
     use rstest::rstest;
     use serde_json::json;
+
+    use super::*;
 
     proptest! {
         #[test]

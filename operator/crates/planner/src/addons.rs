@@ -17,7 +17,6 @@ pub const REMOVAL: &str = "removal";
 /// An add-on as the spec describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredAddon {
-    /// The name.
     pub name: String,
     /// The namespace of the Helm release.
     pub namespace: String,
@@ -86,10 +85,8 @@ pub fn oversized(cluster: &DevClusterSpec) -> Vec<(&str, String)> {
     sizes.filter(|(_, size)| *size > MAX_VALUES).map(describe).collect()
 }
 
-/// A Job in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddonJob {
-    /// The name of the add-on.
     pub addon: String,
     /// The namespace of the Helm release.
     pub namespace: String,
@@ -97,7 +94,6 @@ pub struct AddonJob {
     pub sequence: u64,
     /// The revision of the settings that the Job installs, or [`REMOVAL`].
     pub revision: String,
-    /// The state of the Job.
     pub state: ChildJobState,
 }
 
@@ -111,16 +107,11 @@ impl AddonJob {
     }
 }
 
-/// A change of the Jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AddonAction {
-    /// Issue the certificate for ingresses.
+enum AddonAction {
     IssueCertificate,
-    /// Create the Job that installs this add-on with its current settings.
     Install(String),
-    /// Create the Job that removes this add-on from this namespace.
     Remove(String, String),
-    /// Delete the Job of this add-on and revision.
     DeleteJob(String, String),
 }
 
@@ -135,8 +126,42 @@ pub struct AddonObservation {
     pub node_ready: bool,
 }
 
-/// Returns the next change, or `None` if there is nothing to do but wait.
-pub fn next(desired: &[DesiredAddon], observed: &AddonObservation) -> Option<AddonAction> {
+/// A change of the Jobs, with all that its execution needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AddonChange {
+    IssueCertificate,
+    Install { addon: DesiredAddon, sequence: u64 },
+    Remove { name: String, namespace: String, sequence: u64 },
+    DeleteJob { name: String, revision: String },
+}
+
+/// The desired and the observed add-ons of a cluster.
+#[derive(Debug, Clone)]
+pub struct Addons {
+    pub desired: Vec<DesiredAddon>,
+    /// Those that cannot be installed; see [`oversized`].
+    pub oversized: Vec<String>,
+    pub observed: AddonObservation,
+}
+
+impl Addons {
+    /// Returns the next change, or `None` if there is nothing to do but wait.
+    pub fn next_change(&self) -> Option<AddonChange> {
+        let sequence = next_sequence(&self.observed.jobs);
+        Some(match next(&self.desired, &self.observed)? {
+            AddonAction::IssueCertificate => AddonChange::IssueCertificate,
+            AddonAction::Install(name) if self.oversized.contains(&name) => return None,
+            AddonAction::Install(name) => {
+                let addon = self.desired.iter().find(|addon| addon.name == name)?.clone();
+                AddonChange::Install { addon, sequence }
+            }
+            AddonAction::Remove(name, namespace) => AddonChange::Remove { name, namespace, sequence },
+            AddonAction::DeleteJob(name, revision) => AddonChange::DeleteJob { name, revision },
+        })
+    }
+}
+
+fn next(desired: &[DesiredAddon], observed: &AddonObservation) -> Option<AddonAction> {
     if !observed.node_ready {
         // Only the Job and the pods of a pod network start on such a node.
         let network: Vec<_> = desired.iter().filter(|addon| addon.is_network).cloned().collect();
@@ -165,7 +190,7 @@ pub fn pending_update(jobs: &[AddonJob], kubernetes_minor: u32) -> Option<&str> 
 
 /// Returns the number of a new Job, which is higher than those of all others. Clocks of guests can jump, so the times of creation
 /// do not tell the order.
-pub fn next_sequence<'a>(jobs: impl IntoIterator<Item = &'a AddonJob>) -> u64 {
+fn next_sequence<'a>(jobs: impl IntoIterator<Item = &'a AddonJob>) -> u64 {
     jobs.into_iter().map(|job| job.sequence).max().unwrap_or_default().saturating_add(1)
 }
 

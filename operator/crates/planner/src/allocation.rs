@@ -14,7 +14,6 @@ use crate::{ipam, names};
 /// The key in the data of the `ConfigMap`.
 pub const KEY: &str = "allocations.json";
 
-/// Returns the name of a cluster's `ConfigMap`.
 pub fn config_map_name(cluster: &str) -> String {
     format!("{cluster}-allocations")
 }
@@ -29,7 +28,6 @@ pub struct Allocations {
     pub node_cidr: Ipv4Net,
     /// The name of the network's bridge on the host.
     pub bridge: String,
-    /// The allocations of the machines, by name.
     #[serde(default)]
     pub machines: BTreeMap<String, MachineAllocation>,
     /// Whether the control plane was initialized. From then on its machine holds the cluster's data, and
@@ -41,7 +39,6 @@ pub struct Allocations {
     pub recovery: Option<Recovery>,
 }
 
-/// The allocations of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MachineAllocation {
@@ -67,15 +64,12 @@ pub enum AllocationError {
         ipam::POD_PREFIX_LEN
     )]
     Exhausted {
-        /// The name of the machine.
         machine: String,
         /// The number of allocated addresses.
         taken: usize,
         /// The number of addresses that machines can have.
         possible: u32,
-        /// The node CIDR.
         node_cidr: Ipv4Net,
-        /// The pod CIDR.
         pod_cidr: Ipv4Net,
     },
 }
@@ -168,7 +162,6 @@ impl Allocations {
         next
     }
 
-    /// Returns the allocations of the machine with that name and UID.
     pub fn machine(&self, machine: &str, uid: &str) -> Option<&MachineAllocation> {
         self.machines.get(machine).filter(|m| m.uid == uid)
     }
@@ -176,8 +169,9 @@ impl Allocations {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     fn empty(range: &str) -> Allocations {
         Allocations {

@@ -5,7 +5,6 @@ use seedbed_crds::quantity::display;
 /// The capacity that a host offers to machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HostCapacity {
-    /// The host's memory, in bytes.
     pub memory_bytes: u64,
     /// The memory that is reserved for the host itself, in bytes.
     pub reserved_memory_bytes: u64,
@@ -17,10 +16,8 @@ pub struct HostCapacity {
     pub disk_percent: u32,
 }
 
-/// The resources that a machine requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ResourceRequest {
-    /// The requested memory, in bytes.
     pub memory_bytes: u64,
     /// The requested disk space, in bytes.
     pub disk_bytes: u64,

@@ -3,35 +3,17 @@
 
 use std::collections::BTreeSet;
 
+use seedbed_crds::MachineHealthCheck;
 use seedbed_crds::conditions::Reason;
-use seedbed_mutations::mutation;
 
 use crate::Observed;
-use crate::control_plane;
-use crate::decision::{self, RequeueHint, Wait, stalled, unknown, wait};
-use crate::etcd_recovery::Step;
-use crate::health_check::Verdict;
-use crate::upgrade::version_target::VersionDecision;
-
-/// An observed control plane machine.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
-pub struct ControlPlaneMachine {
-    /// The index in the machine's name.
-    pub index: u32,
-    /// Whether the machine matches the current spec. Once the cluster is initialized, the version does not count.
-    pub up_to_date: bool,
-    /// Whether the machine is being deleted.
-    pub deleting: bool,
-    /// Whether kubeadm was started on the machine. From then on the machine has the cluster's keys.
-    pub kubeadm_started: bool,
-    /// Whether kubeadm succeeded on the machine.
-    pub bootstrapped: bool,
-    /// Whether the machine is Ready.
-    pub ready: bool,
-    /// Why the machine must not be deleted. Only observed while there are too many.
-    pub protection: Option<Wait>,
-}
+use crate::addons::{AddonChange, Addons};
+use crate::control_plane::{self, Change, ControlPlaneMachine};
+use crate::decision::{self, RequeueHint, stalled, unknown, wait};
+use crate::etcd_recovery::{self, Recovery, RecoveryObservation, Step};
+use crate::health_check::{self, CheckedMachine, HealthCheckResult};
+use crate::upgrade::Version;
+use crate::upgrade::version_target::{self, VersionDecision, VersionObservation};
 
 /// The observed state of a cluster that is not being deleted.
 #[derive(Debug, Clone)]
@@ -43,7 +25,6 @@ pub struct ClusterObservation {
     pub spec: Result<Vec<String>, SpecError>,
     /// Whether the host is reachable.
     pub host: Observed<()>,
-    /// The state of the cluster's allocations.
     pub allocations: AllocationState,
     /// Whether another cluster has the same node CIDR and nothing was created with it here yet.
     pub cidr_conflict: bool,
@@ -52,17 +33,16 @@ pub struct ClusterObservation {
     pub pki: bool,
     /// Whether the owner references of the Secrets match the deletion policy.
     pub secret_owners: bool,
-    /// The state of the cluster's network.
     pub network: Observed<NetworkState>,
     /// Whether the network has DHCP reservations that no machine is allocated.
     pub stale_reservations: bool,
     /// Whether the network lacks the DHCP reservation of a running machine, because a late call or a user
     /// removed it.
     pub missing_reservations: bool,
-    /// Whether the cluster has nodes whose machines no longer exist.
-    pub orphaned_nodes: bool,
-    /// Whether a Job has to be created or deleted so that the cluster gets its add-ons.
-    pub addons_outdated: bool,
+    /// The nodes whose machines no longer exist.
+    pub orphaned_nodes: Vec<String>,
+    /// The add-ons; none if the cluster has none, or if they cannot be read.
+    pub addons: Option<Addons>,
     /// Whether an upgrade is in the step that updates the add-ons.
     pub upgrade_updates_addons: bool,
     /// Whether the preflight of the next upgrade has found errors.
@@ -75,20 +55,53 @@ pub struct ClusterObservation {
     pub initialized_persisted: bool,
     /// `spec.controlPlane.replicas`.
     pub desired_control_planes: usize,
-    /// The control plane machines.
     pub control_planes: Vec<ControlPlaneMachine>,
-    /// The next step if etcd has no quorum or is being rebuilt.
-    pub recovery: Option<Step>,
-    /// The result of `spec.machineHealthCheck`.
-    pub health: Verdict,
+    /// The indices that a new control plane machine must not get.
+    pub reserved_indices: BTreeSet<u32>,
+    /// The members of etcd and the progress of its recovery; none until the initialization is recorded.
+    pub etcd: Option<RecoveryObservation>,
+    pub health_check: Option<MachineHealthCheck>,
+    /// All machines; none while the cluster's API does not respond.
+    pub machines: Vec<CheckedMachine>,
     /// Whether the address of the API server is known.
     pub endpoint_known: bool,
     /// Whether an upgrade of the cluster has started and not completed.
     pub upgrading: bool,
+    /// The versions and upgrades; none until the control plane is initialized.
+    pub versions: Option<VersionObservation>,
+    pub upgrade_history_limit: usize,
+}
+
+/// What follows from an observation for the parts of a cluster. The status reports all of it, and [`decide`] chooses one effect.
+#[derive(Debug, Clone, Default)]
+pub struct Assessment {
+    /// The next step if etcd has no quorum or is being rebuilt.
+    pub recovery: Option<Step>,
+    pub health: HealthCheckResult,
+    pub addons: Option<AddonChange>,
     /// What the version in the spec requires. `None` until the control plane is initialized.
     pub version: Option<VersionDecision>,
     /// The names of finished upgrades that exceed the history limit.
     pub expired_upgrades: Vec<String>,
+}
+
+impl Assessment {
+    /// `is_taken` returns true if the cluster's namespace has an upgrade with that name.
+    pub fn of(observed: &ClusterObservation, is_taken: &dyn Fn(&str) -> bool) -> Self {
+        let versions = observed.versions.as_ref();
+        let limit = observed.upgrade_history_limit;
+        Self {
+            recovery: observed.etcd.as_ref().and_then(etcd_recovery::next_step),
+            health: health_check::check(observed.health_check.as_ref(), &observed.machines),
+            addons: observed.addons.as_ref().and_then(Addons::next_change),
+            version: versions.map(|versions| version_target::decide(versions, is_taken)),
+            expired_upgrades: versions
+                .map(|found| {
+                    version_target::exceeding_history_limit(&found.upgrades, limit, found.generation)
+                })
+                .unwrap_or_default(),
+        }
+    }
 }
 
 impl ClusterObservation {
@@ -100,8 +113,8 @@ impl ClusterObservation {
 
     /// Returns the name of the upgrade that changes of add-ons wait for. Its steps restart the API server, which interrupts Helm.
     /// An upgrade that cannot start holds nothing back: its preflight may fail because of an add-on.
-    pub fn upgrade_before_addons(&self) -> Option<&str> {
-        match &self.version {
+    pub fn upgrade_before_addons<'a>(&self, assessment: &'a Assessment) -> Option<&'a str> {
+        match &assessment.version {
             Some(VersionDecision::InProgress(name))
                 if !self.upgrade_updates_addons && (self.upgrading || !self.preflight_failed) =>
             {
@@ -112,7 +125,6 @@ impl ClusterObservation {
     }
 }
 
-/// The state of a cluster's allocations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AllocationState {
     /// The cluster has none yet.
@@ -125,7 +137,6 @@ pub enum AllocationState {
     Unusable(String),
 }
 
-/// An error in the spec of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SpecError {
     /// The reason for the condition.
@@ -134,10 +145,8 @@ pub struct SpecError {
     pub message: String,
 }
 
-/// The state of the cluster's network on its host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NetworkState {
-    /// The network is active.
     Active,
     /// The network does not exist or is not started.
     Missing,
@@ -148,9 +157,7 @@ pub enum NetworkState {
 crate::effect::effects! {
     /// An effect on a cluster. A reconcile executes at most one.
     pub enum Effect of "DevCluster" {
-        /// Add the finalizer.
         AddFinalizer => "adding the finalizer",
-        /// Allocate a node CIDR.
         Allocate => "allocating a node CIDR",
         /// Restore lost allocations from the network on the host.
         RestoreAllocations => "restoring lost allocations",
@@ -170,19 +177,19 @@ crate::effect::effects! {
         RestoreReservations => "restoring missing DHCP reservations",
         /// Delete nodes whose machines no longer exist. They remain if the cluster's API was unreachable when
         /// the machine was deleted, or if an older snapshot was restored.
-        DeleteOrphanedNodes => "deleting orphaned nodes",
+        DeleteOrphanedNodes(Vec<String>) => "deleting orphaned nodes",
         /// Store the progress of `spec.controlPlane.recoverFrom`.
-        RecordRecovery => "recording the progress of the recovery of etcd",
+        RecordRecovery(Option<Recovery>) => "recording the progress of the recovery of etcd",
         /// Start the job that rebuilds etcd from the data of one member.
-        RebuildEtcd => "starting to rebuild etcd",
-        /// Delete the control plane machines that the rebuilt etcd does not have as members.
-        DeleteFencedMachines => "deleting the control plane machines of the old etcd",
+        RebuildEtcd(Recovery) => "starting to rebuild etcd",
+        /// Delete the control plane machines with these UIDs, which the rebuilt etcd does not have as members.
+        DeleteFencedMachines(BTreeSet<String>) => "deleting the control plane machines of the old etcd",
         /// Delete a `DevMachine` that is lost, or whose node has not been Ready for too long.
-        ReplaceUnhealthyMachine => "replacing a machine whose node is not Ready",
+        ReplaceUnhealthyMachine(String) => "replacing a machine whose node is not Ready",
         /// Create the `DevMachine` of the first control plane.
         CreateControlPlane => "creating the control plane machine",
         /// Create or delete the `DevMachine` of a further control plane.
-        ScaleControlPlane => "changing the number of control plane machines",
+        ScaleControlPlane(Change) => "changing the number of control plane machines",
         /// Delete the `DevMachine` of a control plane that was never initialized and does not match the
         /// current spec.
         ReplaceControlPlane => "replacing the control plane machine",
@@ -192,57 +199,54 @@ crate::effect::effects! {
         /// Write the administrator's kubeconfig to its Secret.
         WriteKubeconfig => "writing the kubeconfig",
         /// Create or delete a Job that installs or removes an add-on.
-        ChangeAddons => "changing the Jobs of add-ons",
+        ChangeAddons(AddonChange) => "changing the Jobs of add-ons",
         /// Create the next `ClusterUpgrade` towards the version in the spec.
-        CreateUpgrade => "creating the upgrade to the version in the spec",
+        CreateUpgrade(String, Version) => "creating the upgrade to the version in the spec",
         /// Delete upgrades that are obsolete or exceed the history limit. If the cluster is being deleted,
         /// delete all that it created.
-        DeleteUpgrades => "deleting obsolete upgrades",
+        DeleteUpgrades(Vec<String>) => "deleting obsolete upgrades",
         /// Delete all `DevMachine` objects.
         DeleteMachines => "deleting the machines",
-        /// Delete the network.
         DeleteNetwork => "deleting the network",
         /// Remove Seedbed's metadata from the network and leave the network as it is.
         DisownNetwork => "disowning the network",
-        /// Delete Secrets and allocations.
         DeleteSecrets => "deleting Secrets and allocations",
-        /// Remove the finalizer.
         RemoveFinalizer => "removing the finalizer",
     }
 }
 
 impl Effect {
     /// Returns true if the effect belongs to a cluster that exists, whose other conditions then tell whether it is Ready.
-    pub fn keeps_cluster(self) -> bool {
+    pub fn is_maintenance(&self) -> bool {
         matches!(
             self,
-            Self::ScaleControlPlane
-                | Self::RecordRecovery
-                | Self::RebuildEtcd
-                | Self::DeleteFencedMachines
-                | Self::ReplaceUnhealthyMachine
-                | Self::ChangeAddons
-                | Self::CreateUpgrade
-                | Self::DeleteUpgrades
+            Self::ScaleControlPlane(..)
+                | Self::RecordRecovery(..)
+                | Self::RebuildEtcd(..)
+                | Self::DeleteFencedMachines(..)
+                | Self::ReplaceUnhealthyMachine(..)
+                | Self::ChangeAddons(..)
+                | Self::CreateUpgrade(..)
+                | Self::DeleteUpgrades(..)
         )
     }
 
     /// Returns true if only a watch shows the result of the effect. A reconcile that runs before the watch
     /// event would execute the effect again.
-    pub fn completes_asynchronously(self) -> bool {
+    pub fn completes_asynchronously(&self) -> bool {
         matches!(
             self,
             Self::RestoreAllocations
                 | Self::DeleteStaleReservations
-                | Self::DeleteOrphanedNodes
-                | Self::DeleteFencedMachines
+                | Self::DeleteOrphanedNodes(..)
+                | Self::DeleteFencedMachines(..)
                 | Self::CreateControlPlane
-                | Self::ScaleControlPlane
-                | Self::ReplaceUnhealthyMachine
+                | Self::ScaleControlPlane(..)
+                | Self::ReplaceUnhealthyMachine(..)
                 | Self::ReplaceControlPlane
                 | Self::DeleteMachines
-                | Self::CreateUpgrade
-                | Self::DeleteUpgrades
+                | Self::CreateUpgrade(..)
+                | Self::DeleteUpgrades(..)
         )
     }
 }
@@ -252,7 +256,7 @@ impl Effect {
 pub type Decision = decision::Decision<Effect>;
 
 /// Decides the next step for a cluster that is not being deleted.
-pub fn decide(observed: &ClusterObservation) -> Decision {
+pub fn decide(observed: &ClusterObservation, assessment: &Assessment) -> Decision {
     if observed.paused {
         return wait(Reason::Paused, "spec.paused is true", RequeueHint::Later);
     }
@@ -312,11 +316,11 @@ pub fn decide(observed: &ClusterObservation) -> Decision {
     if !observed.initialized && observed.control_planes.iter().any(is_outdated) {
         return Decision::Run(Effect::ReplaceControlPlane);
     }
-    decide_maintenance(observed)
+    decide_maintenance(observed, assessment)
 }
 
 /// Decides the next step for a cluster that has its network, its keys and a control plane machine.
-fn decide_maintenance(observed: &ClusterObservation) -> Decision {
+fn decide_maintenance(observed: &ClusterObservation, assessment: &Assessment) -> Decision {
     if observed.endpoint_known && !observed.kubeconfig {
         return Decision::Run(Effect::WriteKubeconfig);
     }
@@ -327,42 +331,49 @@ fn decide_maintenance(observed: &ClusterObservation) -> Decision {
         return Decision::Run(Effect::RestoreReservations);
     }
     // Everything below needs the cluster's API.
-    match &observed.recovery {
-        Some(Step::Record(_)) => return Decision::Run(Effect::RecordRecovery),
-        Some(Step::StartJob) => return Decision::Run(Effect::RebuildEtcd),
-        Some(Step::DeleteFenced) => return Decision::Run(Effect::DeleteFencedMachines),
-        Some(Step::Wait(wait)) => return Decision::Wait(wait.clone()),
+    match assessment.recovery.clone() {
+        Some(Step::Record(recovery)) => return Decision::Run(Effect::RecordRecovery(recovery)),
+        Some(Step::StartJob(recovery)) => return Decision::Run(Effect::RebuildEtcd(recovery)),
+        Some(Step::DeleteFenced(fenced)) => return Decision::Run(Effect::DeleteFencedMachines(fenced)),
+        Some(Step::Wait(wait)) => return Decision::Wait(wait),
         None => {}
     }
-    if observed.orphaned_nodes {
-        return Decision::Run(Effect::DeleteOrphanedNodes);
+    if !observed.orphaned_nodes.is_empty() {
+        return Decision::Run(Effect::DeleteOrphanedNodes(observed.orphaned_nodes.clone()));
     }
     // The steps of an upgrade name the machines. One that has not started waits for these changes.
     if !observed.upgrading
         && observed.initialized
-        && control_plane::next_change(
+        && let Some(change) = control_plane::next_change(
             observed.desired_control_planes,
             &observed.control_planes,
-            &BTreeSet::new(),
+            &observed.reserved_indices,
         )
-        .is_some()
     {
-        return Decision::Run(Effect::ScaleControlPlane);
+        return Decision::Run(Effect::ScaleControlPlane(change));
     }
     // An upgrade makes nodes not Ready on purpose, but would wait for a lost machine for ever.
-    if matches!((&observed.health, observed.upgrading), (Verdict::Lost(_), _) | (Verdict::Replace(_), false))
+    if let (HealthCheckResult::Lost(name), _) | (HealthCheckResult::Replace(name), false) =
+        (&assessment.health, observed.upgrading)
     {
-        return Decision::Run(Effect::ReplaceUnhealthyMachine);
+        return Decision::Run(Effect::ReplaceUnhealthyMachine(name.clone()));
     }
-    let is_upgrading = observed.upgrading || observed.upgrade_before_addons().is_some();
-    if observed.addons_outdated && (!is_upgrading || observed.upgrade_updates_addons) {
-        return Decision::Run(Effect::ChangeAddons);
+    let is_upgrading = observed.upgrading || observed.upgrade_before_addons(assessment).is_some();
+    if let Some(change) = &assessment.addons
+        && (!is_upgrading || observed.upgrade_updates_addons)
+    {
+        return Decision::Run(Effect::ChangeAddons(change.clone()));
     }
-    match &observed.version {
-        Some(VersionDecision::CreateUpgrade(..)) => return Decision::Run(Effect::CreateUpgrade),
-        Some(VersionDecision::DeleteUpgrade(_)) => return Decision::Run(Effect::DeleteUpgrades),
-        _ if !observed.expired_upgrades.is_empty() => return Decision::Run(Effect::DeleteUpgrades),
+    let mut obsolete = assessment.expired_upgrades.clone();
+    match assessment.version.clone() {
+        Some(VersionDecision::CreateUpgrade(name, to)) => {
+            return Decision::Run(Effect::CreateUpgrade(name, to));
+        }
+        Some(VersionDecision::DeleteUpgrade(name)) => obsolete.push(name),
         _ => {}
+    }
+    if !obsolete.is_empty() {
+        return Decision::Run(Effect::DeleteUpgrades(obsolete));
     }
     let protection = control_plane::protection(observed.desired_control_planes, &observed.control_planes);
     protection.filter(|_| !observed.upgrading).cloned().map_or(Decision::Done, Decision::Wait)
@@ -397,11 +408,9 @@ pub struct ClusterDeletion {
     pub retain: bool,
     /// The number of machines without a deletion timestamp.
     pub undeleted_machines: usize,
-    /// The number of machines.
     pub machines: usize,
-    /// The number of upgrades that the cluster created and that have no deletion timestamp.
-    pub undeleted_upgrades: usize,
-    /// The number of upgrades that the cluster created.
+    /// The upgrades that the cluster created and that have no deletion timestamp.
+    pub undeleted_upgrades: Vec<String>,
     pub upgrades: usize,
     /// Whether the network exists and belongs to the cluster.
     pub network: Observed<bool>,
@@ -434,15 +443,14 @@ pub fn decide_deletion(observed: &ClusterDeletion) -> Decision {
         return waiting(observed.machines, "machines");
     }
     // Upgrades that remain would block their names for a new cluster with this cluster's name.
-    if observed.undeleted_upgrades > 0 {
-        return Decision::Run(Effect::DeleteUpgrades);
+    if !observed.undeleted_upgrades.is_empty() {
+        return Decision::Run(Effect::DeleteUpgrades(observed.undeleted_upgrades.clone()));
     }
     if observed.upgrades > 0 {
         return waiting(observed.upgrades, "ClusterUpgrades");
     }
     match &observed.network {
         Observed::Unknown(why) => return unknown(Reason::HostUnreachable, why),
-        Observed::Known(true) if mutation!(FinalizerBeforeNetwork) => {}
         Observed::Known(true) if observed.retain => return Decision::Run(Effect::DisownNetwork),
         Observed::Known(true) => return Decision::Run(Effect::DeleteNetwork),
         Observed::Known(false) => {}
@@ -459,6 +467,11 @@ pub fn decide_deletion(observed: &ClusterDeletion) -> Decision {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::decision::Wait;
+
+    fn decide(observed: &ClusterObservation) -> Decision {
+        super::decide(observed, &Assessment::of(observed, &|_| false))
+    }
 
     fn new_cluster() -> ClusterObservation {
         ClusterObservation {
@@ -472,21 +485,23 @@ mod tests {
             network: Observed::Known(NetworkState::Missing),
             stale_reservations: false,
             missing_reservations: false,
-            orphaned_nodes: false,
-            addons_outdated: false,
+            orphaned_nodes: Vec::new(),
+            addons: None,
+            reserved_indices: BTreeSet::new(),
+            etcd: None,
+            health_check: None,
+            machines: Vec::new(),
+            versions: None,
+            upgrade_history_limit: 0,
             upgrade_updates_addons: false,
             preflight_failed: false,
             kubeconfig: false,
             initialized: false,
             initialized_persisted: false,
             desired_control_planes: 1,
-            recovery: None,
-            health: Verdict::Healthy,
             upgrading: false,
             control_planes: Vec::new(),
             endpoint_known: false,
-            version: None,
-            expired_upgrades: Vec::new(),
         }
     }
 
@@ -503,7 +518,7 @@ mod tests {
     }
 
     /// Returns the cluster after the effect. A control plane machine is allocated its address at once.
-    fn after(mut observed: ClusterObservation, effect: Effect) -> ClusterObservation {
+    fn after(mut observed: ClusterObservation, effect: &Effect) -> ClusterObservation {
         match effect {
             Effect::Allocate => observed.allocations = AllocationState::Stored,
             Effect::CreateControlPlane => {
@@ -523,8 +538,8 @@ mod tests {
         let mut observed = new_cluster();
         let mut effects = Vec::new();
         while let Decision::Run(effect) = decide(&observed) {
+            observed = after(observed, &effect);
             effects.push(effect);
-            observed = after(observed, effect);
         }
         assert_eq!(decide(&observed), Decision::Done);
         assert_eq!(
@@ -541,7 +556,7 @@ mod tests {
 
     #[test]
     fn only_a_new_cluster_is_allocated_a_node_cidr() {
-        let unreachable = Observed::Unknown("no answer".to_owned());
+        let unreachable = Observed::unknown("no answer");
         let unknown = decide(&ClusterObservation { network: unreachable, ..new_cluster() });
         assert!(matches!(unknown, Decision::Wait(Wait { reason: Reason::HostUnreachable, .. })));
         let lost = ClusterObservation { allocations: AllocationState::Lost, ..new_cluster() };
@@ -564,7 +579,7 @@ mod tests {
             retain: false,
             undeleted_machines: 2,
             machines: 2,
-            undeleted_upgrades: 1,
+            undeleted_upgrades: vec!["next".into()],
             upgrades: 1,
             network: Observed::Known(true),
             undeleted_secrets: 5,
@@ -587,7 +602,7 @@ mod tests {
             }
             match effects.last() {
                 Some(Effect::DeleteMachines) => observed.undeleted_machines = 0,
-                Some(Effect::DeleteUpgrades) => observed.undeleted_upgrades = 0,
+                Some(Effect::DeleteUpgrades(_)) => observed.undeleted_upgrades.clear(),
                 Some(Effect::DeleteNetwork) => observed.network = Observed::Known(false),
                 Some(Effect::DeleteSecrets) => observed.undeleted_secrets = 0,
                 _ => break,
@@ -597,7 +612,7 @@ mod tests {
             effects,
             [
                 Effect::DeleteMachines,
-                Effect::DeleteUpgrades,
+                Effect::DeleteUpgrades(vec!["next".into()]),
                 Effect::DeleteNetwork,
                 Effect::DeleteSecrets,
                 Effect::RemoveFinalizer
@@ -612,7 +627,7 @@ mod tests {
             retain: false,
             undeleted_machines: 0,
             machines: 0,
-            undeleted_upgrades: 0,
+            undeleted_upgrades: Vec::new(),
             upgrades: 0,
             network: Observed::Known(false),
             undeleted_secrets: 0,
@@ -691,18 +706,25 @@ mod tests {
         };
         assert_eq!(decide(&observed), Decision::Done);
         (observed.initialized, observed.initialized_persisted) = (true, true);
-        assert_eq!(decide(&observed), Decision::Run(Effect::ScaleControlPlane));
+        assert_eq!(decide(&observed), Decision::Run(Effect::ScaleControlPlane(Change::Create(1))));
         // An upgrade starts only after this change.
-        observed.version = Some(VersionDecision::InProgress("demo-v1-36-3".into()));
-        assert_eq!(decide(&observed), Decision::Run(Effect::ScaleControlPlane));
+        let version = Some(VersionDecision::InProgress("demo-v1-36-3".into()));
+        let mut assessment = Assessment { version, ..Assessment::default() };
+        assert_eq!(
+            super::decide(&observed, &assessment),
+            Decision::Run(Effect::ScaleControlPlane(Change::Create(1)))
+        );
         observed.upgrading = true;
-        assert_eq!(decide(&observed), Decision::Done);
+        assert_eq!(super::decide(&observed, &assessment), Decision::Done);
         // Nor is a machine replaced during an upgrade.
         observed.desired_control_planes = 1;
-        observed.health = Verdict::Replace("demo-workers-0".into());
-        assert_eq!(decide(&observed), Decision::Done);
+        assessment.health = HealthCheckResult::Replace("demo-workers-0".into());
+        assert_eq!(super::decide(&observed, &assessment), Decision::Done);
         observed.upgrading = false;
-        assert_eq!(decide(&observed), Decision::Run(Effect::ReplaceUnhealthyMachine));
+        assert_eq!(
+            super::decide(&observed, &assessment),
+            Decision::Run(Effect::ReplaceUnhealthyMachine("demo-workers-0".into()))
+        );
     }
 
     #[test]

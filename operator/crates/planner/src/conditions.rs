@@ -5,12 +5,10 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use seedbed_crds::Condition;
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_mutations::mutation;
 
 /// The longest message that the API server accepts in a condition.
 const MAX_MESSAGE: usize = 32_000;
 
-/// The status of a condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {
     /// The condition holds.
@@ -22,7 +20,6 @@ pub enum Status {
 }
 
 impl Status {
-    /// Returns the value for the `status` field of a condition.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::True => "True",
@@ -41,18 +38,15 @@ impl From<bool> for Status {
 /// A new value of a condition, without its times.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConditionUpdate {
-    /// The type of the condition.
     pub type_: &'static str,
     /// Whether the condition holds.
     pub status: Status,
-    /// The reason for the status.
     pub reason: Reason,
     /// The observed state and, if something is wrong, how to fix it.
     pub message: String,
 }
 
 impl ConditionUpdate {
-    /// Creates a new value of a condition.
     pub fn new(
         type_: &'static str,
         status: impl Into<Status>,
@@ -155,10 +149,7 @@ pub fn merge_conditions(
     let mut merged: Vec<Condition> = conditions
         .into_iter()
         .map(|update| {
-            let before = old
-                .iter()
-                .find(|c| c.type_ == update.type_ && c.status == update.status.as_str())
-                .filter(|_| !mutation!(RestampConditions));
+            let before = old.iter().find(|c| c.type_ == update.type_ && c.status == update.status.as_str());
             Condition {
                 type_: update.type_.to_owned(),
                 status: update.status.as_str().to_owned(),

@@ -2,8 +2,24 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::ControlPlaneMachine;
 use crate::decision::Wait;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
+pub struct ControlPlaneMachine {
+    pub index: u32,
+    /// Whether the machine matches the current spec. Once the cluster is initialized, the version does not count.
+    pub up_to_date: bool,
+    /// Whether the machine is being deleted.
+    pub deleting: bool,
+    /// Whether kubeadm was started on the machine. From then on the machine has the cluster's keys.
+    pub kubeadm_started: bool,
+    /// Whether kubeadm succeeded on the machine.
+    pub bootstrapped: bool,
+    pub ready: bool,
+    /// Why the machine must not be deleted. Only observed while there are too many.
+    pub protection: Option<Wait>,
+}
 
 /// The next change of the control plane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,7 +7,6 @@ use seedbed_crds::conditions::Reason;
 pub enum Decision<E> {
     /// Execute this effect, then reconcile again.
     Run(E),
-    /// Wait.
     Wait(Wait),
     /// Nothing is left to do.
     Done,

@@ -1,47 +1,39 @@
 //! The effects that controllers execute on objects. Each kind of object has one enum that lists all of its
 //! effects.
 
-/// An idempotent step that a controller executes on an object.
-pub trait Effect: Copy + Send {
+/// An idempotent step that a controller executes on an object. It carries its target, so that the controller decides nothing.
+pub trait Effect: Clone + Send + strum::VariantNames {
     /// The kind of object that the effect changes.
     const KIND: &'static str;
 
-    /// Returns the name of the variant.
-    fn name(self) -> &'static str;
+    fn name(&self) -> &'static str;
 
     /// Describes the effect for messages and logs, such as "creating the network".
-    fn describe(self) -> &'static str;
+    fn describe(&self) -> &'static str;
 }
 
-/// Defines an enum of effects together with `ALL`, so that a new variant cannot be missing from that list.
+/// Defines an enum of effects, so that none can lack its description.
 macro_rules! effects {
     (
         $(#[$meta:meta])*
         pub enum $name:ident of $kind:literal {
-            $($(#[$doc:meta])* $variant:ident $(($type:ty = $example:expr))? => $words:literal,)+
+            $($(#[$doc:meta])* $variant:ident $(($($type:ty),+))? => $words:literal,)+
         }
     ) => {
         $(#[$meta])*
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+        #[derive(Debug, Clone, PartialEq, Eq, strum::IntoStaticStr, strum::VariantNames)]
         pub enum $name {
-            $($(#[$doc])* $variant $(($type))?,)+
-        }
-
-        impl $name {
-            /// Every effect, with examples of the values that they carry.
-            pub const ALL: &[Self] = &[$(Self::$variant $(($example))?),+];
+            $($(#[$doc])* $variant $(($($type),+))?,)+
         }
 
         impl $crate::effect::Effect for $name {
             const KIND: &'static str = $kind;
 
-            fn name(self) -> &'static str {
-                match self {
-                    $(Self::$variant { .. } => stringify!($variant),)+
-                }
+            fn name(&self) -> &'static str {
+                self.into()
             }
 
-            fn describe(self) -> &'static str {
+            fn describe(&self) -> &'static str {
                 match self {
                     $(Self::$variant { .. } => $words,)+
                 }
@@ -53,19 +45,15 @@ macro_rules! effects {
 pub(crate) use effects;
 
 effects! {
-    /// An effect on a hypervisor host.
     pub enum HostEffect of "HypervisorHost" {
         /// Delete an orphaned virtual machine and its volumes.
         RemoveOrphanedDomain => "deleting an orphaned machine",
-        /// Delete an orphaned network.
         RemoveOrphanedNetwork => "deleting an orphaned network",
     }
 }
 
 effects! {
-    /// An effect on a Kubernetes release.
     pub enum ReleaseEffect of "KubernetesRelease" {
-        /// Upload one of its files to a host.
         Transfer => "uploading a file to a host",
     }
 }

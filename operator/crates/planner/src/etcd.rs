@@ -1,6 +1,5 @@
 //! Decides whether a member can leave etcd.
 
-/// A member of a cluster's etcd.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EtcdMember {
     /// The ID that etcd assigned.
@@ -24,7 +23,6 @@ pub enum Membership {
     Needed(String),
 }
 
-/// Returns the member with this address.
 pub fn member_at<'a>(members: &'a [EtcdMember], address: &str) -> Option<&'a EtcdMember> {
     members.iter().find(|member| member.address == address)
 }

@@ -63,10 +63,9 @@ pub enum Step {
     /// Store this progress.
     Record(Option<Recovery>),
     /// Start the job of the current attempt.
-    StartJob,
-    /// Delete the fenced machines.
-    DeleteFenced,
-    /// Wait.
+    StartJob(Recovery),
+    /// Delete the fenced machines, which have these UIDs.
+    DeleteFenced(BTreeSet<String>),
     Wait(Wait),
 }
 
@@ -77,8 +76,8 @@ impl Step {
             Self::Wait(wait) => return Some(wait.clone()),
             Self::Record(None) => return None,
             Self::Record(Some(recovery)) if recovery.fenced.is_empty() => return None,
-            Self::Record(Some(_)) | Self::StartJob => "rebuilding etcd",
-            Self::DeleteFenced => "etcd is rebuilt; deleting the other control plane machines",
+            Self::Record(Some(_)) | Self::StartJob(_) => "rebuilding etcd",
+            Self::DeleteFenced(_) => "etcd is rebuilt; deleting the other control plane machines",
         };
         Some(Wait::new(Reason::RecoveringEtcd, message))
     }
@@ -124,11 +123,11 @@ fn rebuild(observed: &RecoveryObservation, recovery: &Recovery) -> Step {
     }
     match (&observed.job, &observed.fenced_are_off) {
         (Observed::Unknown(why), _) => unless_withdrawn(progress(format!("waiting for {from}: {why}"))),
-        (Observed::Known(Job::NotStarted), Observed::Known(true)) => Step::StartJob,
+        (Observed::Known(Job::NotStarted), Observed::Known(true)) => Step::StartJob(recovery.clone()),
         (Observed::Known(Job::NotStarted), Observed::Known(false)) => {
             progress(format!("powering off all control plane machines except {from}"))
         }
-        (Observed::Known(Job::NotStarted), Observed::Unknown(why)) => progress(why.clone()),
+        (Observed::Known(Job::NotStarted), Observed::Unknown(why)) => progress(why.to_string()),
         (Observed::Known(Job::Running), _) => progress(format!("rebuilding etcd from the data of {from}")),
         (Observed::Known(Job::Succeeded), _) => record(Recovery { succeeded: true, ..recovery.clone() }),
         (Observed::Known(Job::Failed | Job::Interrupted), _) if !is_last_attempt(recovery.attempt) => {
@@ -147,7 +146,7 @@ fn finish(observed: &RecoveryObservation, recovery: &Recovery) -> Option<Step> {
         observed.members.iter().cloned().partition(|member| recovery.fenced.contains(&member.uid));
     if fenced.iter().any(|member| !member.deleting) {
         return Some(match &observed.protection {
-            None => Step::DeleteFenced,
+            None => Step::DeleteFenced(recovery.fenced.clone()),
             // The API server is still starting.
             Some(wait) if wait.unknown => progress(wait.message.clone()),
             Some(wait) => Step::Wait(wait.clone()),
@@ -229,7 +228,7 @@ mod tests {
         observed.fenced_are_off = Observed::Unknown("no answer".into());
         assert_eq!(message(&observed), "no answer");
         observed.fenced_are_off = Observed::Known(true);
-        assert_eq!(next_step(&observed), Some(Step::StartJob));
+        assert!(matches!(next_step(&observed), Some(Step::StartJob(_))));
     }
 
     #[test]

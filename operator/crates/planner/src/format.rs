@@ -18,9 +18,7 @@ const FIELD: &str = "formatVersion";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Format(u64);
 
-/// The allocations of a cluster.
 pub const ALLOCATIONS: Format = Format(1);
-/// The journal of an upgrade.
 pub const JOURNAL: Format = Format(1);
 /// The Secrets with keys and kubeconfigs.
 pub const SECRETS: Format = Format(1);
@@ -64,7 +62,6 @@ impl Format {
         Ok(serde_json::from_value(value))
     }
 
-    /// Returns the annotations of a new object.
     pub fn annotations(self) -> BTreeMap<String, String> {
         BTreeMap::from([(ANNOTATION.to_owned(), self.0.to_string())])
     }

@@ -5,15 +5,12 @@ use seedbed_crds::MachineHealthCheck;
 
 use crate::node_pool;
 
-/// A machine of a cluster, as the health check sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct CheckedMachine {
-    /// The name of the machine.
     pub name: String,
     /// Whether the machine belongs to the control plane.
     pub control_plane: bool,
-    /// Whether the machine is Ready.
     pub ready: bool,
     /// Whether the machine is being deleted.
     pub deleting: bool,
@@ -26,9 +23,8 @@ pub struct CheckedMachine {
     pub not_ready_for: Option<SignedDuration>,
 }
 
-/// The result of a health check.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Verdict {
+pub enum HealthCheckResult {
     /// No machine has to be replaced.
     #[default]
     Healthy,
@@ -43,7 +39,7 @@ pub enum Verdict {
 }
 
 /// Checks the machines of a cluster whose API responds. Without settings, only lost machines are unhealthy.
-pub fn check(settings: Option<&MachineHealthCheck>, machines: &[CheckedMachine]) -> Verdict {
+pub fn check(settings: Option<&MachineHealthCheck>, machines: &[CheckedMachine]) -> HealthCheckResult {
     let time_left = |machine: &CheckedMachine| {
         Some(SignedDuration::from_secs(settings?.node_not_ready_seconds) - machine.not_ready_for?)
     };
@@ -52,7 +48,11 @@ pub fn check(settings: Option<&MachineHealthCheck>, machines: &[CheckedMachine])
         .filter(|machine| !machine.deleting)
         .partition(|machine| machine.lost || time_left(machine).is_some_and(|left| !left.is_positive()));
     if unhealthy.is_empty() {
-        return others.into_iter().filter_map(time_left).min().map_or(Verdict::Healthy, Verdict::Due);
+        return others
+            .into_iter()
+            .filter_map(time_left)
+            .min()
+            .map_or(HealthCheckResult::Healthy, HealthCheckResult::Due);
     }
     unhealthy.sort_by_key(|machine| !machine.lost);
     let names = || unhealthy.iter().map(|machine| machine.name.as_str()).collect::<Vec<_>>().join(", ");
@@ -60,7 +60,7 @@ pub fn check(settings: Option<&MachineHealthCheck>, machines: &[CheckedMachine])
     let maximum =
         settings.map_or(total, |settings| node_pool::resolve(&settings.max_unhealthy, total, false));
     if unhealthy.len() > maximum as usize {
-        return Verdict::Blocked(format!(
+        return HealthCheckResult::Blocked(format!(
             "spec.machineHealthCheck replaces none of {}, because maxUnhealthy allows {maximum}: correct the cause, or increase it",
             names()
         ));
@@ -72,12 +72,12 @@ pub fn check(settings: Option<&MachineHealthCheck>, machines: &[CheckedMachine])
         (true, true) => can_drop_lost_member(machines),
     };
     match unhealthy.iter().find(|machine| is_replaceable(machine)) {
-        Some(machine) if machine.lost => Verdict::Lost(machine.name.clone()),
-        Some(machine) => Verdict::Replace(machine.name.clone()),
+        Some(machine) if machine.lost => HealthCheckResult::Lost(machine.name.clone()),
+        Some(machine) => HealthCheckResult::Replace(machine.name.clone()),
         None if let Some(why) = unhealthy.iter().find_map(|machine| machine.protection.clone()) => {
-            Verdict::Blocked(why)
+            HealthCheckResult::Blocked(why)
         }
-        None => Verdict::Blocked(format!(
+        None => HealthCheckResult::Blocked(format!(
             "the operator does not replace {} until a majority of the control planes is Ready and none is being deleted",
             names()
         )),
@@ -127,22 +127,22 @@ mod tests {
         states.chars().enumerate().map(machine).collect()
     }
 
-    fn check_with(states: &str, max_unhealthy: IntOrPercent) -> Verdict {
+    fn check_with(states: &str, max_unhealthy: IntOrPercent) -> HealthCheckResult {
         check(Some(&MachineHealthCheck { node_not_ready_seconds: 300, max_unhealthy }), &machines(states))
     }
 
-    fn replaces(name: &str) -> Verdict {
-        Verdict::Replace(name.to_owned())
+    fn replaces(name: &str) -> HealthCheckResult {
+        HealthCheckResult::Replace(name.to_owned())
     }
 
     #[rstest]
-    #[case::healthy("Rrr", Verdict::Healthy)]
+    #[case::healthy("Rrr", HealthCheckResult::Healthy)]
     #[case::replaces_a_worker("Rrn", replaces("m2"))]
-    #[case::waits_until_the_timeout("Rsr", Verdict::Due(SignedDuration::from_mins(4)))]
-    #[case::leaves_what_a_user_halted("Rhr", Verdict::Healthy)]
-    #[case::leaves_what_is_being_deleted("Rdr", Verdict::Healthy)]
+    #[case::waits_until_the_timeout("Rsr", HealthCheckResult::Due(SignedDuration::from_mins(4)))]
+    #[case::leaves_what_a_user_halted("Rhr", HealthCheckResult::Healthy)]
+    #[case::leaves_what_is_being_deleted("Rdr", HealthCheckResult::Healthy)]
     #[case::replaces_one_of_three_control_planes("RNRr", replaces("m1"))]
-    fn one_unhealthy_machine(#[case] states: &str, #[case] expected: Verdict) {
+    fn one_unhealthy_machine(#[case] states: &str, #[case] expected: HealthCheckResult) {
         assert_eq!(check_with(states, IntOrPercent::Int(1)), expected);
     }
 
@@ -153,22 +153,26 @@ mod tests {
     #[case::without_quorum_with_outdated_status("OHR")]
     #[case::second_replacement("RNDRR")]
     fn control_plane_that_etcd_needs_is_kept(#[case] states: &str) {
-        let Verdict::Blocked(why) = check_with(states, IntOrPercent::Int(1)) else { panic!("{states}") };
+        let HealthCheckResult::Blocked(why) = check_with(states, IntOrPercent::Int(1)) else {
+            panic!("{states}")
+        };
         assert!(why.contains("majority of the control planes"), "{why}");
     }
 
     #[test]
     fn lost_machines_need_no_settings_but_obey_them() {
-        assert_eq!(check(None, &machines("Rnr")), Verdict::Healthy);
-        assert_eq!(check(None, &machines("Rxx")), Verdict::Lost("m1".into()));
-        assert_eq!(check(None, &machines("RDX")), Verdict::Lost("m2".into()));
-        assert!(matches!(check(None, &machines("Xr")), Verdict::Blocked(_)));
-        assert!(matches!(check_with("Rxx", IntOrPercent::Int(1)), Verdict::Blocked(_)));
+        assert_eq!(check(None, &machines("Rnr")), HealthCheckResult::Healthy);
+        assert_eq!(check(None, &machines("Rxx")), HealthCheckResult::Lost("m1".into()));
+        assert_eq!(check(None, &machines("RDX")), HealthCheckResult::Lost("m2".into()));
+        assert!(matches!(check(None, &machines("Xr")), HealthCheckResult::Blocked(_)));
+        assert!(matches!(check_with("Rxx", IntOrPercent::Int(1)), HealthCheckResult::Blocked(_)));
     }
 
     #[test]
     fn too_many_unhealthy_machines_are_kept() {
-        let Verdict::Blocked(why) = check_with("Rnnr", IntOrPercent::Int(1)) else { panic!("replaced") };
+        let HealthCheckResult::Blocked(why) = check_with("Rnnr", IntOrPercent::Int(1)) else {
+            panic!("replaced")
+        };
         assert!(why.contains("none of m1, m2, because maxUnhealthy allows 1"), "{why}");
         assert_eq!(check_with("Rnnr", IntOrPercent::Percent("50%".into())), replaces("m1"));
     }

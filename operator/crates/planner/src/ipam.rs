@@ -87,8 +87,9 @@ pub fn gateway(node_cidr: &Ipv4Net) -> Option<Ipv4Addr> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     fn net(text: &str) -> Ipv4Net {
         text.parse().unwrap()

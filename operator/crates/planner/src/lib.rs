@@ -27,24 +27,24 @@ pub mod pod_network;
 pub mod quorum;
 pub mod upgrade;
 
-pub use observed::Observed;
-
 use effect::Effect;
+pub use observed::{Cause, Observed};
 
-/// Returns the kind and name of every effect of the operator.
 pub fn all_effects() -> Vec<(&'static str, &'static str)> {
-    let mut all = names(cluster::Effect::ALL);
-    all.extend(names(machine::Effect::ALL));
-    all.extend(names(machine::settings::Effect::ALL));
-    all.extend(names(node_pool::Effect::ALL));
-    all.extend(names(effect::HostEffect::ALL));
-    all.extend(names(effect::ReleaseEffect::ALL));
-    all.extend(names(upgrade::Effect::ALL));
-    all
+    [
+        names::<cluster::Effect>(),
+        names::<machine::Effect>(),
+        names::<machine::settings::Effect>(),
+        names::<node_pool::Effect>(),
+        names::<effect::HostEffect>(),
+        names::<effect::ReleaseEffect>(),
+        names::<upgrade::Effect>(),
+    ]
+    .concat()
 }
 
-fn names<E: Effect>(effects: &[E]) -> Vec<(&'static str, &'static str)> {
-    effects.iter().map(|effect| (E::KIND, effect.name())).collect()
+fn names<E: Effect>() -> Vec<(&'static str, &'static str)> {
+    E::VARIANTS.iter().map(|name| (E::KIND, *name)).collect()
 }
 
 #[cfg(test)]

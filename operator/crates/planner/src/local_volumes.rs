@@ -14,7 +14,6 @@ const MAX_LISTED: usize = 10;
 /// The bound volumes on the nodes of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LocalVolumes {
-    /// The claims, by the name of the node.
     pub claims: BTreeMap<String, BTreeSet<String>>,
     /// The nodes on which a driver created one of the volumes.
     pub provisioned_on: BTreeSet<String>,

@@ -10,15 +10,14 @@ pub mod settings;
 
 use std::net::Ipv4Addr;
 
+pub use power::{Outage, Restart, Shutdown};
+pub use resize::Resize;
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{BootstrapPhase, DesiredPowerState, MachineRole, NetworkConnection};
-use seedbed_mutations::mutation;
 
 use crate::Observed;
 use crate::decision::{self, RequeueHint, stalled, unknown, wait};
 use crate::etcd::Membership;
-pub use power::{Outage, Restart, Shutdown};
-pub use resize::Resize;
 
 /// How many times kubeadm fails on a machine before it needs the user.
 const MAX_ATTEMPTS: i32 = 3;
@@ -31,7 +30,6 @@ pub fn is_last_attempt(number: i32) -> bool {
     number % MAX_ATTEMPTS == 0
 }
 
-/// The state of the cluster's network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Network {
     /// The cluster has no node CIDR yet.
@@ -45,7 +43,6 @@ pub enum Network {
 /// The observed libvirt domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Domain {
-    /// The power state of the domain.
     pub power: Power,
     /// Whether the host connects the domain to its network. Only observed while the guest is running.
     pub connected: bool,
@@ -53,12 +50,9 @@ pub struct Domain {
     pub foreign_owner: Option<String>,
 }
 
-/// The power state of a domain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Power {
-    /// The guest is running.
     Running,
-    /// The guest is off.
     Off,
     /// The guest crashed, and the host preserves its state.
     Crashed,
@@ -71,11 +65,8 @@ pub enum Power {
 pub enum Job {
     /// The job was never started.
     NotStarted,
-    /// The job is running.
     Running,
-    /// The job succeeded.
     Succeeded,
-    /// The job failed.
     Failed,
     /// The job was interrupted, for example by a reboot.
     Interrupted,
@@ -123,15 +114,12 @@ pub enum ControlPlane {
     Starting,
     /// kubeadm has finished, and the node is not Ready.
     NodeNotReady,
-    /// The node is Ready.
     Ready,
 }
 
-/// The machine's node in the child cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct Node {
-    /// Whether the node is Ready.
     pub ready: bool,
     /// The kubelet's message if the node is not Ready.
     pub message: String,
@@ -139,9 +127,7 @@ pub struct Node {
     pub pressure: Option<String>,
     /// Whether the node has its labels and its pod CIDR.
     pub settings_applied: bool,
-    /// Whether the node is cordoned.
     pub cordoned: bool,
-    /// Whether the operator cordoned the node to resize its machine.
     pub cordoned_for_resize: bool,
 }
 
@@ -158,7 +144,6 @@ pub struct Drain {
 #[derive(Debug, Clone)]
 #[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct MachineObservation {
-    /// The role of the machine in its cluster.
     pub role: MachineRole,
     /// Whether `spec.paused` of the cluster is set.
     pub paused: bool,
@@ -181,13 +166,11 @@ pub struct MachineObservation {
     pub capacity: Observed<Result<(), String>>,
     /// Whether all files of the release are on the host. The error says what is missing.
     pub release: Observed<Result<(), String>>,
-    /// The state of the cluster's network.
     pub network: Network,
     /// The allocated IP address.
     pub address: Option<Ipv4Addr>,
     /// Whether the network has a DHCP reservation for the address.
     pub reserved: Observed<bool>,
-    /// Whether the root volume exists.
     pub root_volume: Observed<bool>,
     /// Whether the volumes of all extra disks exist.
     pub extra_volumes: Observed<bool>,
@@ -209,7 +192,6 @@ pub struct MachineObservation {
     pub retry_due: bool,
     /// Whether the cluster's keys exist. A control plane needs them to start.
     pub keys: bool,
-    /// Whether the API server accepts new nodes.
     pub accepts_joins: Observed<bool>,
     /// When a worker joins.
     pub join_after: JoinAfter,
@@ -223,7 +205,6 @@ pub struct MachineObservation {
     pub node_missing: bool,
     /// Whether the machine had a node before.
     pub had_node: bool,
-    /// The machine's node.
     pub node: Observed<Option<Node>>,
     /// Whether the kubelet waits for the approval of a serving certificate for its own name and address.
     pub serving_request: bool,
@@ -231,6 +212,7 @@ pub struct MachineObservation {
 
 crate::effect::effects! {
     /// An effect on a machine. A reconcile executes at most one.
+    #[derive(Copy)]
     pub enum Effect of "DevMachine" {
         /// Allocate an IP address, a MAC address and a domain UUID.
         Allocate => "allocating an address",
@@ -238,9 +220,7 @@ crate::effect::effects! {
         ReserveAddress => "reserving the address on the network",
         /// Create the root volume, backed by the release's disk image.
         CreateRootVolume => "creating the root volume",
-        /// Create the volumes of the extra disks.
         CreateExtraVolumes => "creating the volumes of the extra disks",
-        /// Create the volume with the cloud-init data.
         CreateCidata => "creating the cloud-init volume",
         /// Define the libvirt domain.
         DefineDomain => "defining the machine",
@@ -259,7 +239,7 @@ crate::effect::effects! {
         /// Connect the libvirt domain to its network again.
         Connect => "connecting the machine to its network",
         /// Record the next attempt to run kubeadm in the status.
-        PersistAttempt(i32 = 1) => "recording the next kubeadm attempt",
+        PersistAttempt(i32) => "recording the next kubeadm attempt",
         /// Start the kubeadm job in the guest. A worker gets a join token first.
         StartJob => "starting kubeadm in the guest",
         /// Recreate the join token for the running job.
@@ -268,9 +248,7 @@ crate::effect::effects! {
         RecordSuccess => "recording that kubeadm succeeded",
         /// Record that the attempt failed, with the last lines of its log.
         RecordFailure => "recording that kubeadm failed",
-        /// Apply the labels and the pod CIDR to the node.
         ApplyNodeSettings => "applying labels and pod CIDR to the node",
-        /// Approve the kubelet's requests for a serving certificate.
         ApproveServingCertificate => "approving the kubelet's serving certificate",
         /// Cordon the node until its machine is resized.
         CordonForResize => "cordoning the node for a restart",
@@ -278,19 +256,14 @@ crate::effect::effects! {
         ResizeDomain => "resizing the machine",
         /// Uncordon the node after the restart.
         UncordonAfterResize => "uncordoning the node",
-        /// Cordon the node.
         Cordon => "cordoning the node",
-        /// Evict the pods from the node.
         Evict => "evicting pods",
-        /// Remove the machine from the members of etcd.
         RemoveEtcdMember => "removing the machine from etcd",
-        /// Delete the node from the child cluster.
         DeleteNode => "deleting the node from the cluster",
         /// Power off the libvirt domain without a shutdown.
         PowerOff => "powering off the machine",
         /// Undefine the libvirt domain.
         UndefineDomain => "deleting the machine",
-        /// Delete the volumes.
         DeleteVolumes => "deleting the volumes",
         /// Delete the DHCP reservation from the network.
         ReleaseAddress => "deleting the address reservation",
@@ -298,7 +271,6 @@ crate::effect::effects! {
         Deallocate => "releasing the allocated address",
         /// Remove Seedbed's metadata from the domain and leave the domain as it is.
         Disown => "disowning the machine",
-        /// Remove the finalizer.
         RemoveFinalizer => "removing the finalizer",
     }
 }
@@ -601,12 +573,6 @@ pub fn decide_deletion(observed: &MachineDeletion) -> Decision {
             return decision;
         }
     }
-    if mutation!(VolumesBeforeDomain) && matches!(observed.volumes, Observed::Known(1..)) {
-        return Decision::Run(Effect::DeleteVolumes);
-    }
-    if mutation!(AddressBeforeDomain) && observed.reserved == Observed::Known(true) {
-        return Decision::Run(Effect::ReleaseAddress);
-    }
     let domain = known!(observed.domain, Reason::HostUnreachable);
     match domain {
         // A domain of the same name with another owner is left alone. This machine's own one is deleted or
@@ -658,9 +624,7 @@ fn decide_node_removal(observed: &MachineDeletion) -> Option<Decision> {
                 return Some(Decision::Run(Effect::Cordon));
             }
             match &observed.drain {
-                _ if observed.drain_overdue || mutation!(SkipDrain) => {
-                    Some(Decision::Run(Effect::DeleteNode))
-                }
+                _ if observed.drain_overdue => Some(Decision::Run(Effect::DeleteNode)),
                 Observed::Known(drain) if drain.remaining == 0 => Some(Decision::Run(Effect::DeleteNode)),
                 Observed::Known(_) => Some(Decision::Run(Effect::Evict)),
                 Observed::Unknown(why) => Some(unknown(Reason::ChildClusterUnreachable, why)),
@@ -676,7 +640,7 @@ fn decide_node_removal(observed: &MachineDeletion) -> Option<Decision> {
 impl Effect {
     /// Returns true if the result is not visible at once: a watch has to report it, or pods need time to
     /// stop. A reconcile that runs earlier would execute the effect again.
-    pub fn completes_asynchronously(self) -> bool {
+    pub fn completes_asynchronously(&self) -> bool {
         matches!(
             self,
             Self::ApplyNodeSettings | Self::Evict | Self::CordonForResize | Self::UncordonAfterResize

@@ -5,20 +5,16 @@ use seedbed_crds::MachineRole;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-/// Label with the name of the cluster, on every object that the operator creates for it.
 pub const CLUSTER_LABEL: &str = "seedbed.dev/cluster";
 /// Label with the UID of the cluster, on objects that belong to it. The garbage collector removes owner references when a
 /// cluster is deleted with `--cascade=orphan`.
 pub const CLUSTER_UID_LABEL: &str = "seedbed.dev/cluster-uid";
-/// Label with the name of the pool, on its machines.
 pub const POOL_LABEL: &str = "seedbed.dev/pool";
-/// Label with the role, on machines.
 pub const ROLE_LABEL: &str = "seedbed.dev/role";
 /// Label with the name of the host, on allocations.
 pub const HOST_LABEL: &str = "seedbed.dev/host";
 /// Label with the UID of the upgrade, on the Jobs of its checks.
 pub const UPGRADE_LABEL: &str = "seedbed.dev/upgrade";
-/// Label with the name of the check, on its Job.
 pub const CHECK_LABEL: &str = "seedbed.dev/check";
 /// Label with the name of the add-on, on the Jobs that install or remove it.
 pub const ADDON_LABEL: &str = "seedbed.dev/addon";
@@ -46,12 +42,10 @@ pub const FINALIZER: &str = "seedbed.dev/cleanup";
 /// Namespace of the UUIDs that are derived from names (RFC 9562, version 5).
 const UUID_NAMESPACE: Uuid = Uuid::from_u128(0x5eed_bed0_0000_5000_8000_7365_6564_6265);
 
-/// Returns the name of the control plane machine with that index.
 pub fn control_plane(cluster: &str, index: u32) -> String {
     format!("{cluster}-cp-{index}")
 }
 
-/// Returns the name of the worker with that index.
 pub fn worker(pool: &str, index: u32) -> String {
     format!("{pool}-{index}")
 }
@@ -67,7 +61,6 @@ pub fn control_plane_prefix(cluster: &str) -> String {
     format!("{cluster}-cp")
 }
 
-/// Returns the name of a machine's domain on its host.
 pub fn domain(namespace: &str, machine: &str) -> String {
     format!("{namespace}.{machine}")
 }
@@ -78,7 +71,6 @@ pub fn machine_of_domain(domain: &str) -> Option<(&str, &str)> {
     domain.split_once('.')
 }
 
-/// Returns the name of a cluster's network on its host.
 pub fn network(namespace: &str, cluster: &str) -> String {
     format!("{namespace}.{cluster}")
 }
@@ -102,7 +94,6 @@ pub fn ingress_domain(namespace: &str, cluster: &str) -> String {
     format!("{cluster}.{namespace}.{INGRESS_ZONE}")
 }
 
-/// Returns the UUID of a machine's domain.
 pub fn domain_uuid(machine_uid: &str) -> Uuid {
     Uuid::new_v5(&UUID_NAMESPACE, machine_uid.as_bytes())
 }
@@ -140,8 +131,8 @@ const EXTRA_DEVICES: [&str; 8] = ["vdc", "vdd", "vde", "vdf", "vdg", "vdh", "vdi
 
 /// Returns the name of a machine's root volume. It contains the machine's UID, which proves whose volume it
 /// is.
-pub fn root_volume(namespace: &str, machine: &str, machine_uid: &str, is_container: bool) -> String {
-    if is_container {
+pub fn root_volume(namespace: &str, machine: &str, machine_uid: &str, is_short: bool) -> String {
+    if is_short {
         container_root_volume(machine_uid)
     } else {
         format!("{namespace}.{machine}.{machine_uid}{ROOT_SUFFIX}")
@@ -169,11 +160,11 @@ pub fn extra_volumes(
     namespace: &str,
     machine: &str,
     machine_uid: &str,
-    is_container: bool,
+    is_short: bool,
     count: usize,
 ) -> Vec<String> {
     let machine =
-        if is_container { container_id(machine_uid) } else { format!("{namespace}.{machine}.{machine_uid}") };
+        if is_short { container_id(machine_uid) } else { format!("{namespace}.{machine}.{machine_uid}") };
     EXTRA_DEVICES.iter().take(count).map(|device| format!("{machine}.{device}{EXTRA_SUFFIX}")).collect()
 }
 
@@ -237,7 +228,6 @@ pub fn addon_revision(settings: &str, kubernetes_minor: u32) -> String {
     format!("{}-{kubernetes_minor}", &digest(&[settings])[..8])
 }
 
-/// Returns the value of the role label.
 pub fn role_label(role: MachineRole) -> &'static str {
     match role {
         MachineRole::ControlPlane => "control-plane",
@@ -286,9 +276,9 @@ mod tests {
     #[test]
     fn every_volume_belongs_to_its_machine_only() {
         let uid = "0f9c0a5e-0000-4000-8000-000000000001";
-        for is_container in [false, true] {
-            let mut volumes = extra_volumes("default", "demo-w-0", uid, is_container, 8);
-            volumes.push(root_volume("default", "demo-w-0", uid, is_container));
+        for is_short in [false, true] {
+            let mut volumes = extra_volumes("default", "demo-w-0", uid, is_short, 8);
+            volumes.push(root_volume("default", "demo-w-0", uid, is_short));
             volumes.push(cidata_volume("default", "demo-w-0", uid));
             assert_eq!(volumes.len(), 10);
             for volume in volumes {

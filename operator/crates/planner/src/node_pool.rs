@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 
 use seedbed_crds::IntOrPercent;
-use seedbed_mutations::mutation;
 
 crate::effect::effects! {
-    /// An effect on a node pool.
+    #[derive(Copy)]
     pub enum Effect of "NodePool" {
-        /// Add the finalizer.
         AddFinalizer => "adding the finalizer",
         /// Create the `DevMachine` of a worker.
         CreateMachine => "creating a worker",
@@ -16,16 +14,13 @@ crate::effect::effects! {
         DeleteMachine => "deleting a worker",
         /// Give a worker the pool's processors and memory.
         ResizeMachine => "resizing a worker",
-        /// Remove the finalizer.
         RemoveFinalizer => "removing the finalizer",
     }
 }
 
-/// An observed machine of a pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct PoolMachine {
-    /// The name of the machine.
     pub name: String,
     /// The index in the machine's name, or `None` if the name does not start with the pool's.
     pub index: Option<u32>,
@@ -37,7 +32,6 @@ pub struct PoolMachine {
     pub size: Size,
     /// Whether a user halted, suspended or isolated the machine.
     pub has_outage: bool,
-    /// Whether the node is Ready.
     pub ready: bool,
     /// Whether the machine is being deleted.
     pub deletion: DeletionProgress,
@@ -54,7 +48,6 @@ pub enum Size {
     Changing(bool),
 }
 
-/// The progress of a machine's deletion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeletionProgress {
     /// The machine is not being deleted.
@@ -104,7 +97,6 @@ pub(crate) fn resolve(value: &IntOrPercent, of: u32, up: bool) -> u32 {
 pub struct PoolPlan {
     /// The indices of the machines to create.
     pub create: Vec<u32>,
-    /// The names of the machines to delete.
     pub delete: Vec<String>,
     /// The names of the machines that get the pool's processors and memory now.
     pub resize: Vec<String>,
@@ -140,8 +132,7 @@ pub fn decide(
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
 
     let missing = replicas.saturating_sub(count(current.len()));
-    let existing = if mutation!(IgnoreDeleting) { remaining.len() } else { machines.len() };
-    let room = (replicas + strategy.max_surge).saturating_sub(count(existing));
+    let room = (replicas + strategy.max_surge).saturating_sub(count(machines.len()));
     let create = free_indices(machines, reserved, missing.min(room));
 
     let mut ready = count(remaining.iter().filter(|m| m.ready).count());
@@ -204,8 +195,9 @@ fn free_indices(machines: &[PoolMachine], reserved: &BTreeSet<u32>, count: u32) 
 #[cfg(test)]
 #[allow(clippy::cast_possible_truncation, clippy::cast_possible_wrap, reason = "a handful of machines")]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     fn machine(index: u32, up_to_date: bool, ready: bool) -> PoolMachine {
         PoolMachine {

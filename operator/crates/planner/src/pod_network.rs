@@ -8,7 +8,6 @@ use serde_json::{Map, Value, json};
 /// The facts about a cluster that the charts need.
 #[derive(Debug, Clone, Copy)]
 pub struct ClusterAddresses<'a> {
-    /// The pod CIDR of the cluster.
     pub pod_cidr: &'a str,
     /// The host and port of the API server. Cilium uses them, so that it also works without kube-proxy.
     pub api_server: (&'a str, u16),

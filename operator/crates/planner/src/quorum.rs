@@ -8,15 +8,12 @@ use crate::machine::Outage;
 /// A control plane machine and its member of etcd.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// The name of the machine.
     pub name: String,
-    /// The UID of the machine.
     pub uid: String,
     /// Whether kubeadm succeeded on the machine.
     pub joined: bool,
     /// Whether the machine is being deleted.
     pub deleting: bool,
-    /// The state of the machine.
     pub state: MachineState,
     /// The response of the member. `None` if it did not respond, or was not asked.
     pub status: Option<MemberStatus>,
@@ -25,7 +22,6 @@ pub struct Member {
 /// The state of a control plane machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MachineState {
-    /// The machine is Ready.
     Ready,
     /// The machine is not Ready, or its node is unknown.
     NotReady,

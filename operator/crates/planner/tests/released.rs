@@ -16,7 +16,6 @@ fn released(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/released").join(name)
 }
 
-/// Returns the objects of this kind in the released samples.
 fn samples<K: DeserializeOwned>(kind: &str) -> Vec<K> {
     let objects: Vec<Value> = serde_json::from_slice(&fs::read(released("samples.json")).unwrap()).unwrap();
     let of_kind = objects.into_iter().filter(|object| object["kind"] == kind);

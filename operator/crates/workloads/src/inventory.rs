@@ -40,7 +40,6 @@ impl Inventory {
         Self { groups: names.collect(), objects: BTreeMap::new() }
     }
 
-    /// Adds an object, as the API server returns it.
     pub fn add(&mut self, kind: &str, object: &Value) {
         let objects = self.objects.entry(kind.to_owned()).or_default();
         if objects.len() < MAX_OBJECTS {
@@ -55,7 +54,6 @@ impl Inventory {
             .is_none_or(|group| self.has_group(group))
     }
 
-    /// Returns true if the API server has this group.
     pub(crate) fn has_group(&self, name: &str) -> bool {
         self.groups.iter().any(|group| group == name)
     }

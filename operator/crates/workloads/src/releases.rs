@@ -11,7 +11,6 @@ pub struct ReleaseWorkload {
     release: (String, String),
     /// Kind, namespace and name, such as `Deployment metallb/controller`.
     pub object: String,
-    /// The namespace of its pods.
     pub namespace: String,
     /// The label selector of its pods; empty if it has only expressions.
     pub selector: String,

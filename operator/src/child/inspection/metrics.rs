@@ -51,7 +51,7 @@ pub(super) fn parse(text: &str) -> ApiMetrics {
         gates: if has_gates {
             Observed::Known(FeatureGates { alpha })
         } else {
-            Observed::Unknown(format!("/metrics of the API server has no series {FEATURE_GATES}"))
+            Observed::unknown(format!("/metrics of the API server has no series {FEATURE_GATES}"))
         },
     }
 }
@@ -76,7 +76,7 @@ pub(super) fn request_counts(text: &str) -> Observed<RequestCounts> {
     }
     match started.filter(|_| found) {
         None => {
-            Observed::Unknown(format!("/metrics of the API server has no series {REQUESTS} or {START_TIME}"))
+            Observed::unknown(format!("/metrics of the API server has no series {REQUESTS} or {START_TIME}"))
         }
         Some(started) => Observed::Known(RequestCounts {
             process_started: whole(started),

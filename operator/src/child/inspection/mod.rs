@@ -39,7 +39,6 @@ pub(super) async fn inspect(client: &Client, cluster: &ClusterKey) -> ClusterIns
     ClusterInspection { pods, deprecated_requests, gates, dns_image, custom_kinds, webhooks, budgets }
 }
 
-/// Lists the pods of the control plane.
 pub(super) async fn control_plane_pods(
     client: &Client,
     cluster: &ClusterKey,
@@ -75,8 +74,8 @@ async fn with_timeout<T>(
 ) -> Observed<T> {
     match tokio::time::timeout(TIMEOUT, work).await {
         Ok(Ok(value)) => Observed::Known(value),
-        Ok(Err(error)) => Observed::Unknown(ChildClusterError::new(cluster, operation, &error).to_string()),
-        Err(_) => Observed::Unknown(format!(
+        Ok(Err(error)) => Observed::unknown(ChildClusterError::new(cluster, operation, &error).to_string()),
+        Err(_) => Observed::unknown(format!(
             "cluster {cluster}: {operation}: not complete after {} s",
             TIMEOUT.as_secs()
         )),

@@ -70,7 +70,7 @@ fn webhook(configuration: &str, entry: &Entry<'_>) -> Option<Webhook> {
         name: entry.name.to_owned(),
         service: ServiceName { namespace: service.namespace.clone(), name: service.name.clone() },
         affects_upgrade: groups.any(|group| UPGRADE_GROUPS.contains(&group)),
-        has_endpoint: Observed::Unknown("not checked yet".to_owned()),
+        has_endpoint: Observed::NOT_READ,
     })
 }
 
@@ -95,7 +95,7 @@ async fn has_endpoint(client: &Client, service: &ServiceName) -> Observed<bool> 
     let result = for_each(&api, params, |slice| found |= is_ready(&slice)).await;
     match result {
         Ok(()) => Observed::Known(found),
-        Err(error) => Observed::Unknown(api_message(&error)),
+        Err(error) => Observed::unknown(api_message(&error)),
     }
 }
 

@@ -36,7 +36,7 @@ pub async fn dry_run(
 
 /// Returns unknown results for a cluster that is unreachable.
 pub fn unknown_results(checks: &[UpgradeCheck], dry_run: bool, why: &str) -> Vec<CheckResult> {
-    let unknown = || Observed::Unknown(why.to_owned());
+    let unknown = || Observed::unknown(why);
     checks
         .iter()
         .filter_map(|check| match &check.http_get {
@@ -51,7 +51,7 @@ fn dry_run_result(result: Result<(), ChildClusterError>) -> Observed<Result<(), 
         Ok(()) => Observed::Known(Ok(())),
         // 429 means that the API server is overloaded.
         Err(ChildClusterError::Refused { code, message, .. }) if code != 429 => Observed::Known(Err(message)),
-        Err(error) => Observed::Unknown(error.to_string()),
+        Err(error) => Observed::unknown(error.to_string()),
     }
 }
 

@@ -16,7 +16,7 @@ use super::record::{ActiveUpgrade, JournalState};
 use super::scope::{MachineTarget, UpgradeScope};
 use super::{Reconciler, checks, execute, execution_status, observe_step};
 use crate::cache::live;
-use crate::cluster_state::upgrade_journal;
+use crate::cluster_state::lock::{self, LockState};
 use crate::error::ReconcileError;
 use crate::hosts::guest::guest_of;
 use crate::kube_ext::client::MAX_REQUEST_LIFETIME;
@@ -56,7 +56,7 @@ pub async fn reconcile_active(
     let version = match journal {
         JournalState::HeldBy(other) => {
             let message = format!(
-                "ClusterUpgrade {other} acquired the upgrade lock after this upgrade's journal was deleted; this upgrade continues after it"
+                "{other} acquired the upgrade lock after this upgrade's journal was deleted; this upgrade continues after it"
             );
             return update_status(
                 &upgrade,
@@ -68,12 +68,12 @@ pub async fn reconcile_active(
             .await;
         }
         JournalState::Missing => {
-            let work = upgrade_journal::acquire(client, &upgrade, &entry);
+            let work = lock::acquire(client, &upgrade, &entry);
             effect::execute(describe(&upgrade), Effect::AcquireLock, work).await?;
             return Ok(Action::requeue(Duration::ZERO));
         }
         JournalState::Ours { version, is_latest: false } => {
-            upgrade_journal::replace(client, &upgrade, &entry, version).await?;
+            lock::write_journal(client, &upgrade, &entry, version).await?;
             return Ok(Action::requeue(Duration::ZERO));
         }
         JournalState::Ours { version, .. } => version,
@@ -93,7 +93,7 @@ pub async fn reconcile_active(
     match execution::decide(&upgrade_state, &observed, ctx.clock.now()) {
         UpgradeDecision::Persist(next) => {
             let entry = entry.with(&next);
-            upgrade_journal::replace(client, &upgrade, &entry, version).await?;
+            lock::write_journal(client, &upgrade, &entry, version).await?;
             let action = update_status(&upgrade, &entry, None, Duration::ZERO, ctx).await?;
             for event in execution::events_between(&upgrade_state, &next) {
                 publish_event(&upgrade, &event, ctx).await;
@@ -197,7 +197,7 @@ async fn clean_up_late_writes(
     if !remaining.is_zero() {
         return Ok(Action::requeue(remaining));
     }
-    if upgrade_journal::is_held_by(&ctx.client, upgrade).await? {
+    if let LockState::Ours(..) = lock::state(&ctx.client, upgrade).await? {
         release_lock(upgrade, ctx).await?;
     }
     commit_late_snapshots(upgrade, ctx).await?;
@@ -223,7 +223,7 @@ async fn commit_late_snapshots(
         let (domain, owner, _) = guest_of(machine, &cluster, hypervisor.clone(), &ctx.clock);
         let found = hypervisor.domain(&domain).await?;
         if found.is_none_or(|found| found.has_snapshot != Some(true))
-            || upgrade_journal::is_locked(&ctx.client, &cluster).await?
+            || lock::is_locked(&ctx.client, &cluster).await?
         {
             continue;
         }
@@ -268,11 +268,10 @@ async fn finish(upgrade: &ClusterUpgrade, ctx: &ControllerContext) -> Result<(),
 }
 
 async fn release_lock(upgrade: &ClusterUpgrade, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    let work = upgrade_journal::release(&ctx.client, upgrade);
+    let work = lock::release(&ctx.client, upgrade);
     effect::execute(describe(upgrade), Effect::ReleaseLock, work).await
 }
 
-/// Removes the finalizer.
 pub async fn remove_finalizer(
     upgrade: &ClusterUpgrade,
     ctx: &ControllerContext,

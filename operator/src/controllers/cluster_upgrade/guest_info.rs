@@ -25,7 +25,6 @@ pub const TTL: Duration = Duration::from_mins(2);
 /// Maximum length of an error message in characters.
 const MAX_MESSAGE_CHARS: usize = 300;
 
-/// Returns the information of each machine that is a node, by its name.
 pub async fn collect(
     cluster: &DevCluster,
     machines: &[DevMachine],
@@ -68,9 +67,9 @@ async fn guest_info(uid: &str, guest: &Guest, reconciler: &Reconciler) -> Observ
                 reconciler.guest_info.insert(uid, info.clone(), clock.elapsed());
                 Observed::Known(info)
             }
-            Err(why) => Observed::Unknown(format!("cannot parse the guest information: {why}")),
+            Err(why) => Observed::unknown(format!("cannot parse the guest information: {why}")),
         },
-        Err(error) => Observed::Unknown(error.to_string()),
+        Err(error) => Observed::unknown(error.to_string()),
     }
 }
 

@@ -47,7 +47,7 @@ pub fn parse(text: &str) -> Result<GuestInfo, String> {
 }
 
 fn no_response<T>(path: &str) -> Observed<T> {
-    Observed::Unknown(format!("{ETCD}{path} did not respond in the guest"))
+    Observed::unknown(format!("{ETCD}{path} did not respond in the guest"))
 }
 
 /// Parses lines `USE SIZE AVAILABLE MOUNT`, one for each use. Several uses can be on the same file system.
@@ -113,7 +113,7 @@ fn health(text: &str) -> Observed<Result<(), String>> {
     match serde_json::from_str::<Health>(text) {
         Ok(response) if response.health == "true" => Observed::Known(Ok(())),
         Ok(response) => Observed::Known(Err(response.reason)),
-        Err(_) => Observed::Unknown(format!(
+        Err(_) => Observed::unknown(format!(
             "cannot parse the response of {ETCD}/health in the guest: found {text:?}"
         )),
     }
@@ -132,7 +132,7 @@ fn metric(lines: &[&str], name: &str) -> Observed<u64> {
             reason = "a number of bytes, far below 2^53"
         )]
         Ok(bytes) if bytes.is_finite() && bytes >= 0.0 => Observed::Known(bytes as u64),
-        _ => Observed::Unknown(format!("cannot parse metric {name}: found {value:?}")),
+        _ => Observed::unknown(format!("cannot parse metric {name}: found {value:?}")),
     }
 }
 

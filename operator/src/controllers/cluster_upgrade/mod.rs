@@ -8,6 +8,8 @@ mod execution_status;
 mod guest_info;
 mod guest_info_parser;
 mod interruptions;
+mod observe_health;
+mod observe_machine;
 mod observe_step;
 mod preflight;
 mod preflight_status;
@@ -19,9 +21,14 @@ mod watches;
 use std::sync::Arc;
 use std::time::Duration;
 
+use execution::CleanupState;
+use interruptions::Interruptions;
 use jiff::Timestamp;
 use kube::runtime::controller::Action;
 use kube::{Api, ResourceExt};
+use preflight::{PreflightOutcome, PreflightReport};
+use record::UpgradeRecord;
+use recovery::RecoveredState;
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{ClusterUpgrade, RequestCounts};
 use seedbed_planner::Observed;
@@ -31,7 +38,7 @@ use seedbed_planner::upgrade::execution::UpgradeState;
 use seedbed_planner::upgrade::preflight::{GuestInfo, summary};
 
 use crate::cache::SharedWatches;
-use crate::cluster_state::upgrade_journal::{self, LockState};
+use crate::cluster_state::lock;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::describe;
@@ -40,11 +47,6 @@ use crate::reconcile::{ControllerContext, finalizer};
 use crate::resources::upgrade::JournalEntry;
 use crate::runtime::ttl_cache::TtlCache;
 use crate::runtime::{effect, jitter};
-use execution::CleanupState;
-use interruptions::Interruptions;
-use preflight::{PreflightOutcome, PreflightReport};
-use record::UpgradeRecord;
-use recovery::RecoveredState;
 
 /// Interval when nothing is left to do. Most of what a preflight checks is in the child cluster and has no
 /// watch.
@@ -125,7 +127,7 @@ async fn reconcile(cached: &ClusterUpgrade, reconciler: &Reconciler) -> Result<A
         return Ok(Action::await_change());
     }
     if upgrade.spec.dry_run {
-        return Box::pin(reconcile_planned(upgrade, LockState::Free, reconciler)).await;
+        return Box::pin(reconcile_planned(upgrade, None, reconciler)).await;
     }
     match Box::pin(reconcile_recorded(upgrade.clone(), reconciler)).await {
         Err(error) if error.is_newer_format() => {
@@ -151,20 +153,20 @@ async fn reconcile_recorded(
         UpgradeRecord::Active(active) => {
             Box::pin(execution::reconcile_active(upgrade, active, reconciler)).await
         }
-        UpgradeRecord::None(lock) => Box::pin(reconcile_unrecorded(upgrade, lock, reconciler)).await,
+        UpgradeRecord::None(holder) => Box::pin(reconcile_unrecorded(upgrade, holder, reconciler)).await,
     }
 }
 
 /// Reconciles an upgrade without a record: it was not started, or its records are lost.
 async fn reconcile_unrecorded(
     upgrade: ClusterUpgrade,
-    lock: LockState,
+    holder: Option<String>,
     reconciler: &Reconciler,
 ) -> Result<Action, ReconcileError> {
     let ctx = &*reconciler.ctx;
     // A status with a plan is not lost: the operator stopped between the plan and the start.
     let is_planned = upgrade.status.as_ref().is_some_and(|status| !status.steps.is_empty());
-    if finalizer::is_set(&upgrade) && !is_planned && matches!(lock, LockState::Free) {
+    if finalizer::is_set(&upgrade) && !is_planned && holder.is_none() {
         match recovery::recover(&upgrade, ctx).await? {
             RecoveredState::Active(entry) => {
                 start(&upgrade, &entry, ctx).await?;
@@ -183,13 +185,13 @@ async fn reconcile_unrecorded(
         execution::remove_finalizer(&upgrade, ctx).await?;
         return Ok(Action::await_change());
     }
-    Box::pin(reconcile_planned(upgrade, lock, reconciler)).await
+    Box::pin(reconcile_planned(upgrade, holder, reconciler)).await
 }
 
 /// Runs the preflight, updates the status, and starts the upgrade if nothing prevents it.
 async fn reconcile_planned(
     upgrade: ClusterUpgrade,
-    lock: LockState,
+    holder: Option<String>,
     reconciler: &Reconciler,
 ) -> Result<Action, ReconcileError> {
     let ctx = &*reconciler.ctx;
@@ -197,7 +199,7 @@ async fn reconcile_planned(
         return Ok(Action::requeue(INITIAL_SYNC_INTERVAL));
     };
     let now = ctx.clock.now();
-    let outcome = decide(&upgrade, &preflight, &lock);
+    let outcome = decide(&upgrade, &preflight, holder.as_deref());
     let entry = match (&outcome, &preflight) {
         (PlanOutcome::Start, PreflightOutcome::Report(report)) => first_entry(&upgrade, report, now, ctx),
         _ => None,
@@ -248,7 +250,6 @@ async fn update_status(
 
 /// What follows from a preflight.
 enum PlanOutcome {
-    /// The upgrade starts.
     Start,
     /// The cluster already runs the version; with the message of the status.
     UpToDate(String),
@@ -266,7 +267,7 @@ impl PlanOutcome {
     }
 }
 
-fn decide(upgrade: &ClusterUpgrade, preflight: &PreflightOutcome, lock: &LockState) -> PlanOutcome {
+fn decide(upgrade: &ClusterUpgrade, preflight: &PreflightOutcome, holder: Option<&str>) -> PlanOutcome {
     let report = match preflight {
         PreflightOutcome::NotApplicable(summary) => return PlanOutcome::Blocked(summary.clone()),
         PreflightOutcome::Report(report) => report,
@@ -282,10 +283,10 @@ fn decide(upgrade: &ClusterUpgrade, preflight: &PreflightOutcome, lock: &LockSta
     if upgrade.spec.dry_run || summary != ReadySummary::Ready {
         return PlanOutcome::Blocked(summary);
     }
-    match lock {
-        LockState::Free => PlanOutcome::Start,
-        LockState::HeldBy(other, _) => {
-            let message = format!("waiting for ClusterUpgrade {} of the same cluster", other.name);
+    match holder {
+        None => PlanOutcome::Start,
+        Some(other) => {
+            let message = format!("waiting for {other} of the same cluster");
             PlanOutcome::Blocked(ReadySummary::Progressing(Reason::Queued, message))
         }
     }
@@ -315,7 +316,7 @@ async fn start(
         if !finalizer::is_set(upgrade) {
             finalizer::add(client, upgrade).await?;
         }
-        upgrade_journal::acquire(client, upgrade, entry).await
+        lock::acquire(client, upgrade, entry).await
     };
     effect::execute(describe(upgrade), Effect::AcquireLock, work).await
 }
@@ -338,8 +339,8 @@ mod tests {
     }
 
     /// Returns an upgrade that was not started, after its preflight.
-    fn planned(upgrade: ClusterUpgrade, preflight: PreflightOutcome, lock: &LockState) -> ClusterUpgrade {
-        let outcome = decide(&upgrade, &preflight, lock);
+    fn planned(upgrade: ClusterUpgrade, preflight: PreflightOutcome, holder: Option<&str>) -> ClusterUpgrade {
+        let outcome = decide(&upgrade, &preflight, holder);
         let success = match &outcome {
             PlanOutcome::UpToDate(message) => Some(message.as_str()),
             _ => None,
@@ -394,13 +395,11 @@ mod tests {
 
     #[test]
     fn kstatus_reads_every_phase_before_the_start() {
-        let dry_run = |severity| {
-            planned(new_upgrade(true, false), PreflightOutcome::Report(preflight(severity)), &LockState::Free)
+        let dry_run =
+            |severity| planned(new_upgrade(true, false), PreflightOutcome::Report(preflight(severity)), None);
+        let upgrade = |cancel, report, holder: Option<&str>| {
+            planned(new_upgrade(false, cancel), PreflightOutcome::Report(report), holder)
         };
-        let upgrade = |cancel, report, lock: &LockState| {
-            planned(new_upgrade(false, cancel), PreflightOutcome::Report(report), lock)
-        };
-        let other = Box::new(entry(["Succeeded", "Running", "Planned"], None));
         let up_to_date = PreflightReport { is_up_to_date: true, ..preflight(None) };
         let not_initialized =
             PreflightOutcome::NotApplicable(ReadySummary::Progressing(Reason::NotInitialized, String::new()));
@@ -411,13 +410,13 @@ mod tests {
             ("dry run without an answer", dry_run(Some(PreflightSeverity::Unknown)), Kstatus::InProgress),
             (
                 "dry run of a new cluster",
-                planned(new_upgrade(true, false), not_initialized, &LockState::Free),
+                planned(new_upgrade(true, false), not_initialized, None),
                 Kstatus::InProgress,
             ),
-            ("planned", upgrade(false, preflight(None), &LockState::Free), Kstatus::InProgress),
-            ("queued", upgrade(false, preflight(None), &LockState::HeldBy(other, None)), Kstatus::InProgress),
-            ("up to date", upgrade(false, up_to_date, &LockState::Free), Kstatus::Current),
-            ("cancelled", upgrade(true, preflight(None), &LockState::Free), Kstatus::Current),
+            ("planned", upgrade(false, preflight(None), None), Kstatus::InProgress),
+            ("queued", upgrade(false, preflight(None), Some("ClusterUpgrade other")), Kstatus::InProgress),
+            ("up to date", upgrade(false, up_to_date, None), Kstatus::Current),
+            ("cancelled", upgrade(true, preflight(None), None), Kstatus::Current),
         ]);
     }
 

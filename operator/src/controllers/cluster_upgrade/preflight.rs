@@ -32,7 +32,6 @@ use crate::resources::conditions::{HasConditions, find};
 use crate::resources::machine::control_planes;
 use crate::resources::{cluster, machine};
 
-/// Outcome of a preflight.
 pub enum PreflightOutcome {
     /// The upgrade cannot be planned; with the summary of the status.
     NotApplicable(ReadySummary),
@@ -44,11 +43,9 @@ pub enum PreflightOutcome {
 pub struct PreflightReport {
     /// The version that the cluster runs; none if it is unknown.
     pub from: Option<Version>,
-    /// The version to upgrade to.
     pub to: Version,
     /// The plan; none if there is no upgrade path between the versions.
     pub plan: Option<Plan>,
-    /// The findings.
     pub findings: Vec<PreflightFinding>,
     /// Whether the cluster already runs the target version, including kubelets: after an upgrade whose record
     /// is lost, or after another one.
@@ -252,7 +249,7 @@ async fn observe(
         from: match view.api_version {
             Observed::Known(text) => match Version::parse(&text) {
                 Some(version) => Observed::Known(version),
-                None => Observed::Unknown(format!(
+                None => Observed::unknown(format!(
                     "cannot parse the API server's version: found {text:?}, expected for example v1.35.4"
                 )),
             },
@@ -302,10 +299,10 @@ async fn observe_host(upgradable: &Upgradable<'_>, to: Version, reconciler: &Rec
     let Some(host) = ctx.caches.host(name) else {
         let why = format!("no HypervisorHost named {name} exists");
         return HostObservation {
-            release: Observed::Unknown(why.clone()),
+            release: Observed::unknown(why.clone()),
             upgrade_disk: None,
-            capacity: Observed::Unknown(why.clone()),
-            guests: guest_info::collect(cluster, machines, Observed::Unknown(why), reconciler).await,
+            capacity: Observed::unknown(why.clone()),
+            guests: guest_info::collect(cluster, machines, Observed::unknown(why), reconciler).await,
         };
     };
     let hypervisor = ctx.hosts.hypervisor(&host);
@@ -341,7 +338,7 @@ async fn release(
         Ok(found) => {
             (Observed::Known(ReleaseAvailability::Present), found.map(|volume| volume.capacity_bytes))
         }
-        Err(error) => (Observed::Unknown(error.to_string()), None),
+        Err(error) => (Observed::unknown(error.to_string()), None),
     }
 }
 
@@ -371,7 +368,7 @@ fn ready(cluster: &DevCluster) -> Observed<Result<(), String>> {
     let status = cluster.status.clone().unwrap_or_default();
     let ready = find(&status.conditions, condition::READY);
     let Some(ready) = ready.filter(|_| status.observed_generation == cluster.metadata.generation) else {
-        return Observed::Unknown("the operator has not reconciled the current spec yet".to_owned());
+        return Observed::unknown("the operator has not reconciled the current spec yet");
     };
     if ready.status == "False" && ready.reason == Reason::Paused.as_str() {
         return Observed::Known(Ok(()));
@@ -390,7 +387,7 @@ fn is_true(condition: &Condition) -> Observed<Result<(), String>> {
     match condition.status.as_str() {
         "True" => Observed::Known(Ok(())),
         "False" => Observed::Known(Err(why())),
-        _ => Observed::Unknown(why()),
+        _ => Observed::unknown(why()),
     }
 }
 

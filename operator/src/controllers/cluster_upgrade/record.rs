@@ -3,15 +3,14 @@
 use kube::Client;
 use seedbed_crds::ClusterUpgrade;
 
-use crate::cluster_state::upgrade_journal::{self, LockState};
+use crate::cluster_state::lock::{self, LockState};
 use crate::error::ReconcileError;
-use crate::kube_ext::metadata;
 use crate::resources::upgrade::JournalEntry;
 
 /// What is recorded of an upgrade.
 pub enum UpgradeRecord {
-    /// Nothing; with the state of the cluster's upgrade lock.
-    None(LockState),
+    /// Nothing; with the operation that holds the cluster's lock.
+    None(Option<String>),
     /// The upgrade has completed.
     Finished(JournalEntry),
     /// The upgrade was started and has not completed.
@@ -29,7 +28,6 @@ pub struct ActiveUpgrade {
 /// State of the upgrade journal for an active upgrade.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JournalState {
-    /// The journal contains this upgrade.
     Ours {
         /// Resource version of the journal.
         version: Option<String>,
@@ -38,7 +36,7 @@ pub enum JournalState {
     },
     /// The journal was deleted.
     Missing,
-    /// Another upgrade with that name holds the lock.
+    /// That other operation holds the lock.
     HeldBy(String),
 }
 
@@ -49,16 +47,16 @@ pub async fn load(upgrade: &ClusterUpgrade, client: &Client) -> Result<UpgradeRe
     if let Some(entry) = status.clone().filter(|entry| entry.upgrade_state().outcome().is_some()) {
         return Ok(UpgradeRecord::Finished(entry));
     }
-    let lock = upgrade_journal::lock_state(client, upgrade).await?;
-    let (entry, journal) = match (status, lock) {
-        (status, LockState::HeldBy(entry, version)) if entry.uid == metadata::uid(upgrade) => {
+    let (entry, journal) = match (status, lock::state(client, upgrade).await?) {
+        (status, LockState::Ours(entry, version)) => {
             let newer = status.filter(|status| status.transitions > entry.transitions);
             let is_latest = newer.is_none();
             (newer.unwrap_or(*entry), JournalState::Ours { version, is_latest })
         }
-        (None, lock) => return Ok(UpgradeRecord::None(lock)),
+        (None, LockState::Free) => return Ok(UpgradeRecord::None(None)),
+        (None, LockState::HeldBy(other)) => return Ok(UpgradeRecord::None(Some(other))),
         (Some(status), LockState::Free) => (status, JournalState::Missing),
-        (Some(status), LockState::HeldBy(other, _)) => (status, JournalState::HeldBy(other.name)),
+        (Some(status), LockState::HeldBy(other)) => (status, JournalState::HeldBy(other)),
     };
     Ok(UpgradeRecord::Active(ActiveUpgrade { entry, journal }))
 }

@@ -25,7 +25,6 @@ pub enum RecoveredState {
     NotStarted,
 }
 
-/// Recovers the state of the upgrade from its cluster.
 pub async fn recover(
     upgrade: &ClusterUpgrade,
     ctx: &ControllerContext,
@@ -72,7 +71,7 @@ async fn observe(child: &dyn ChildCluster) -> Result<ClusterVersions, String> {
     let (configured, emulates) =
         seedbed_kubeadm::upgrade::version(&configuration).map_err(|error| error.to_string())?;
     let kubelets = match child.cached_state().nodes {
-        Observed::Unknown(why) => return Err(why),
+        Observed::Unknown(why) => return Err(why.to_string()),
         Observed::Known(nodes) => nodes.iter().map(|node| preflight::node(node).kubelet).collect::<Vec<_>>(),
     };
     let version = |text: &str| {

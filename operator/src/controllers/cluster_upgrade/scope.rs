@@ -14,6 +14,7 @@ use seedbed_planner::names;
 use seedbed_planner::node_pool::Rollout;
 use seedbed_planner::upgrade::Version;
 
+use crate::capabilities;
 use crate::child::ChildCluster;
 use crate::error::ReconcileError;
 use crate::hosts::guest::guest_of;
@@ -28,33 +29,26 @@ const MAX_PARALLEL_EMULATED: usize = 4;
 
 /// A started upgrade with the cluster, host and clients that its steps need.
 pub struct UpgradeScope {
-    /// The upgrade.
     pub upgrade: ClusterUpgrade,
     /// Its record.
     pub entry: JournalEntry,
-    /// Its cluster.
     pub cluster: DevCluster,
     /// The connection to the cluster's host.
     pub hypervisor: Arc<dyn Hypervisor>,
-    /// Whether the host emulates the processors of its machines.
     pub has_emulated_processors: bool,
     /// The client of the cluster.
     pub child: Arc<dyn ChildCluster>,
     /// The old version.
     pub from: Version,
-    /// The new version.
     pub to: Version,
 }
 
 /// A machine that a step changes.
 pub struct MachineTarget {
-    /// The machine.
     pub machine: DevMachine,
-    /// Name of its domain.
     pub domain: String,
     /// The owner that the domain's metadata has to name.
     pub owner: Owner,
-    /// Its guest.
     pub guest: Guest,
 }
 
@@ -80,7 +74,7 @@ impl UpgradeScope {
         };
         Ok(Ok(Self {
             hypervisor: ctx.hosts.hypervisor(&host),
-            has_emulated_processors: host.spec.is_emulated(),
+            has_emulated_processors: capabilities::of(&host.spec).emulates_processors,
             upgrade,
             entry,
             cluster,

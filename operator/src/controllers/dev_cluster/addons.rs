@@ -4,14 +4,14 @@ mod status;
 
 use std::time::Duration;
 
-use seedbed_crds::conditions::condition;
-use seedbed_crds::{Addon, DevCluster};
+use seedbed_crds::Addon;
 use seedbed_pki::Lifetime;
-use seedbed_planner::addons::{self, AddonAction, AddonJob, AddonObservation, desired};
+use seedbed_planner::addons::{self, AddonChange, AddonJob, AddonObservation, Addons, desired};
 use seedbed_planner::names::ingress_domain;
 use seedbed_planner::pod_network::{self, ClusterAddresses};
 use seedbed_planner::upgrade::Version;
 use seedbed_planner::{Observed, format, ipam};
+pub use status::{condition, is_installed, is_working};
 
 use super::scope::ClusterScope;
 use crate::child::{self, ChildCluster, ExistingAddonJob};
@@ -19,11 +19,9 @@ use crate::cluster_state::access::api_server_address;
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
-use crate::render::ClusterPlan;
-use crate::resources::cluster::is_initialized;
-use crate::resources::conditions::HasConditions;
+use crate::render::ClusterConfig;
+use crate::resources::cluster::{has_addons, is_initialized};
 use crate::resources::machine;
-pub use status::{condition, is_installed, is_working};
 
 /// The lifetime of the ingress certificate. Apple's systems reject certificates that are valid for more than 825 days; see
 /// <https://support.apple.com/103769>.
@@ -37,26 +35,18 @@ pub struct AddonState {
     has_certificate: bool,
     /// Whether a node of the control plane is Ready.
     node_ready: bool,
-    /// The version of the API server.
     version: Version,
 }
 
 /// The state of a cluster's add-ons; none if it neither has nor had any.
 pub type ObservedAddons = Option<Observed<AddonState>>;
 
-/// Returns true if the cluster has add-ons or had any, or if Helm installs its pod network.
-pub fn exist(cluster: &DevCluster) -> bool {
-    // The condition remembers add-ons that the spec no longer has.
-    let had_addons = cluster.condition(condition::ADDONS_READY).is_some();
-    !cluster.spec.addons.is_empty() || had_addons || pod_network::release(cluster.spec.cni.type_).is_some()
-}
-
 /// Observes the add-ons once the cluster has nodes. They need not be Ready if Helm installs the pod network.
 pub async fn observe(
     scope: &ClusterScope,
     ctx: &ControllerContext,
 ) -> Result<ObservedAddons, ReconcileError> {
-    if !exist(&scope.cluster) {
+    if !has_addons(&scope.cluster) {
         return Ok(None);
     }
     Ok(Some(match (&scope.child, requirements(scope)) {
@@ -64,8 +54,8 @@ pub async fn observe(
             Err(error) if error.is_newer_format() => return Err(error),
             result => Observed::from(result),
         },
-        (None, _) => Observed::Unknown("the address of the API server is unknown".to_owned()),
-        (_, Err(why)) => Observed::Unknown(why),
+        (None, _) => Observed::unknown("the address of the API server is unknown"),
+        (_, Err(why)) => Observed::unknown(why),
     }))
 }
 
@@ -82,7 +72,7 @@ fn requirements(scope: &ClusterScope) -> Result<(bool, Version), String> {
         Observed::Known(text) => Version::parse(text).map(|version| (node_ready, version)).ok_or_else(|| {
             format!("cannot parse the API server's version: found {text:?}, expected for example v1.35.4")
         }),
-        Observed::Unknown(why) => Err(why.clone()),
+        Observed::Unknown(why) => Err(why.to_string()),
     }
 }
 
@@ -106,18 +96,17 @@ async fn read(
     Ok(AddonState { jobs, has_certificate, node_ready, version })
 }
 
-/// Returns the next change, or `None` if there is nothing to do but wait.
-pub fn next_action(scope: &ClusterScope, state: &ObservedAddons) -> Option<AddonAction> {
-    let state = state.as_ref()?.known()?;
-    let observed = AddonObservation {
-        jobs: state.jobs.iter().map(|existing| existing.job.clone()).collect(),
-        has_certificate: state.has_certificate,
-        node_ready: state.node_ready,
-    };
-    let action = addons::next(&desired(&scope.cluster.spec, state.version), &observed)?;
-    let is_oversized =
-        |name: &str| addons::oversized(&scope.cluster.spec).iter().any(|(found, _)| *found == name);
-    (!matches!(&action, AddonAction::Install(name) if is_oversized(name))).then_some(action)
+pub fn for_planner(scope: &ClusterScope, state: &ObservedAddons) -> Option<Addons> {
+    let (state, spec) = (state.as_ref()?.known()?, &scope.cluster.spec);
+    Some(Addons {
+        desired: desired(spec, state.version),
+        oversized: addons::oversized(spec).into_iter().map(|(name, _)| name.to_owned()).collect(),
+        observed: AddonObservation {
+            jobs: state.jobs.iter().map(|existing| existing.job.clone()).collect(),
+            has_certificate: state.has_certificate,
+            node_ready: state.node_ready,
+        },
+    })
 }
 
 /// Returns the chart and the values of an add-on or of the pod network.
@@ -127,7 +116,7 @@ fn find_addon(scope: &ClusterScope, name: &str) -> Option<Addon> {
         return Some(addon.clone());
     }
     let address = api_server_address(&metadata::name(&scope.cluster), scope.stored.as_ref())?;
-    let endpoint = ClusterPlan::endpoint(address);
+    let endpoint = ClusterConfig::endpoint(address);
     let addresses = ClusterAddresses {
         pod_cidr: &spec.network.pod_cidr,
         api_server: (&endpoint.host, endpoint.port),
@@ -136,37 +125,36 @@ fn find_addon(scope: &ClusterScope, name: &str) -> Option<Addon> {
     pod_network::addon(&spec.cni, addresses).filter(|network| network.name == name)
 }
 
-/// Executes the next change.
-pub async fn execute(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    let (Some(stored), Some(child)) = (&scope.stored, &scope.child) else {
+/// `state` is the observation that the change follows from. It has the UIDs of the Jobs.
+pub async fn execute(
+    change: AddonChange,
+    state: &ObservedAddons,
+    scope: &ClusterScope,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
+    let (Some(stored), Some(child), Some(Observed::Known(state))) = (&scope.stored, &scope.child, state)
+    else {
         return Ok(());
     };
-    let Ok(requirements) = requirements(scope) else {
-        return Ok(());
-    };
-    let state = read(requirements, &**child, ctx).await?;
-    let (existing, version) = (state.jobs.clone(), state.version);
-    let sequence = addons::next_sequence(existing.iter().map(|existing| &existing.job));
-    match next_action(scope, &Some(Observed::Known(state))) {
-        None => {}
-        Some(AddonAction::IssueCertificate) => issue_certificate(scope, &**child, ctx).await?,
-        Some(AddonAction::Install(name)) => {
-            let desired = desired(&scope.cluster.spec, version).into_iter().find(|addon| addon.name == name);
-            if let (Some(addon), Some(desired)) = (find_addon(scope, &name), desired) {
+    match change {
+        AddonChange::IssueCertificate => issue_certificate(scope, &**child, ctx).await?,
+        AddonChange::Install { addon: desired, sequence } => {
+            if let Some(addon) = find_addon(scope, &desired.name) {
                 let node_cidr = &stored.allocations.node_cidr;
                 let containerd = scope.cluster.spec.containerd.as_ref();
                 let proxy =
-                    scope.plan.as_ref().and_then(|plan| plan.containerd(containerd, *node_cidr).proxy);
-                let job = child::install_addon(&addon, &desired.revision, sequence, node_cidr, proxy);
-                child.create_job(&job).await?;
+                    scope.config.as_ref().and_then(|config| config.containerd(containerd, *node_cidr).proxy);
+                child
+                    .create_job(&child::install_addon(&addon, &desired.revision, sequence, node_cidr, proxy))
+                    .await?;
             }
         }
-        Some(AddonAction::Remove(name, namespace)) => {
+        AddonChange::Remove { name, namespace, sequence } => {
             child.create_job(&child::remove_addon(&name, sequence, &namespace)).await?;
         }
-        Some(AddonAction::DeleteJob(name, revision)) => {
+        AddonChange::DeleteJob { name, revision } => {
             let is_meant = |job: &AddonJob| job.addon == name && job.revision == revision;
-            if let Some(existing) = existing.iter().find(|existing| is_meant(&existing.job)) {
+            if let Some(existing) = state.jobs.iter().find(|existing| is_meant(&existing.job)) {
                 child.delete_job(&existing.reference).await?;
             }
         }

@@ -5,7 +5,7 @@ use seedbed_guest_agent::Guest;
 use seedbed_hypervisor::PowerState;
 use seedbed_planner::Observed;
 use seedbed_planner::allocation::Allocations;
-use seedbed_planner::etcd_recovery::{self, Recovery, RecoveryObservation, Step};
+use seedbed_planner::etcd_recovery::{Recovery, RecoveryObservation};
 use seedbed_planner::machine::Outage;
 use seedbed_planner::quorum::{self, MachineState, Member};
 
@@ -16,14 +16,13 @@ use crate::hosts::guest_jobs::{self, job_progress};
 use crate::kube_ext::events::EventType;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
-use crate::reconcile::delete::delete;
 use crate::resources::machine;
 
-/// Returns the next step; none if the cluster is not initialized, or if there is nothing to recover or to report.
-pub async fn next_step(
+/// Returns none if the cluster is not initialized.
+pub async fn observe(
     scope: &ClusterScope,
     ctx: &ControllerContext,
-) -> Result<Option<Step>, ReconcileError> {
+) -> Result<Option<RecoveryObservation>, ReconcileError> {
     let Some(allocations) = scope.allocations().filter(|allocations| allocations.initialized) else {
         return Ok(None);
     };
@@ -32,8 +31,8 @@ pub async fn next_step(
         generation: scope.cluster.metadata.generation.unwrap_or_default(),
         recovery: allocations.recovery.clone(),
         members: scope.control_planes().into_iter().map(member).collect(),
-        fenced_are_off: Observed::Unknown("not observed".to_owned()),
-        job: Observed::Unknown("not observed".to_owned()),
+        fenced_are_off: Observed::NOT_READ,
+        job: Observed::NOT_READ,
         job_log: None,
         protection: allocations.recovery.as_ref().and_then(|recovery| {
             let mut remaining =
@@ -62,47 +61,38 @@ pub async fn next_step(
                 allocation.and_then(|allocation| statuses.get(&allocation.ip.to_string())).copied();
         }
     }
-    Ok(etcd_recovery::next_step(&observed))
+    Ok(Some(observed))
 }
 
-/// Executes the step.
-pub async fn execute(
-    step: Option<&Step>,
+pub async fn record(
+    recovery: Option<Recovery>,
     scope: &ClusterScope,
     ctx: &ControllerContext,
 ) -> Result<(), ReconcileError> {
-    let (Some(step), Some(stored)) = (step, &scope.stored) else { return Ok(()) };
-    match (step, &stored.allocations.recovery) {
-        (Step::Record(recovery), before) => {
-            let allocations = Allocations { recovery: recovery.clone(), ..stored.allocations.clone() };
-            ctx.cluster_state.write_allocations(&scope.cluster, stored, &allocations).await?;
-            if let Some(Recovery { from, succeeded: true, .. }) = recovery {
-                let (type_, reason, note) = match before {
-                    Some(_) => {
-                        (EventType::Normal, "EtcdRecovered", format!("rebuilt etcd from the data of {from}"))
-                    }
-                    None => (
-                        EventType::Warning,
-                        "RecoveryNotNeeded",
-                        format!("did not recover from {from}, because etcd has a quorum"),
-                    ),
-                };
-                let note = format!("{note}; remove spec.controlPlane.recoverFrom");
-                ctx.events.publish(&scope.cluster, type_, reason, "Recover", note).await;
-            }
-        }
-        (Step::StartJob, Some(recovery)) => {
-            if let Some((guest, token)) = source(scope, recovery, ctx) {
-                let files = seedbed_kubeadm::etcd_recovery::render(&token);
-                guest.start(&guest_jobs::job(token, files)).await?;
-            }
-        }
-        (Step::DeleteFenced, Some(recovery)) => {
-            for machine in fenced(scope, recovery) {
-                delete(&ctx.client, machine).await?;
-            }
-        }
-        (Step::Wait(_), _) | (_, None) => {}
+    let Some(stored) = &scope.stored else { return Ok(()) };
+    let allocations = Allocations { recovery, ..stored.allocations.clone() };
+    ctx.cluster_state.write_allocations(&scope.cluster, stored, &allocations).await?;
+    if let Some(Recovery { from, succeeded: true, .. }) = &allocations.recovery {
+        let (type_, reason, note) = if stored.allocations.recovery.is_some() {
+            (EventType::Normal, "EtcdRecovered", format!("rebuilt etcd from the data of {from}"))
+        } else {
+            let note = format!("did not recover from {from}, because etcd has a quorum");
+            (EventType::Warning, "RecoveryNotNeeded", note)
+        };
+        let note = format!("{note}; remove spec.controlPlane.recoverFrom");
+        ctx.events.publish(&scope.cluster, type_, reason, "Recover", note).await;
+    }
+    Ok(())
+}
+
+pub async fn start_job(
+    recovery: &Recovery,
+    scope: &ClusterScope,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
+    if let Some((guest, token)) = source(scope, recovery, ctx) {
+        let files = seedbed_kubeadm::etcd_recovery::render(&token);
+        guest.start(&guest_jobs::job(token, files)).await?;
     }
     Ok(())
 }

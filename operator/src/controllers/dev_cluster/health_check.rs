@@ -5,12 +5,12 @@ use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
 use seedbed_crds::conditions::condition;
 use seedbed_crds::{DevMachine, MachineRole};
-use seedbed_planner::health_check::{self, CheckedMachine, Verdict};
+use seedbed_planner::health_check::CheckedMachine;
 use seedbed_planner::machine::Outage;
 
 use super::scope::ClusterScope;
 use crate::child::nodes;
-use crate::cluster_state::upgrade_journal;
+use crate::cluster_state::lock;
 use crate::error::ReconcileError;
 use crate::kube_ext::events::EventType;
 use crate::kube_ext::metadata;
@@ -20,10 +20,10 @@ use crate::resources::conditions::HasConditions;
 use crate::resources::machine;
 use crate::runtime::Clock;
 
-/// Checks the machines. All are healthy if the cluster's API does not respond.
-pub fn check(scope: &ClusterScope, clock: &dyn Clock) -> Verdict {
+/// Returns no machines while the cluster's API does not respond.
+pub fn observe(scope: &ClusterScope, clock: &dyn Clock) -> Vec<CheckedMachine> {
     let Some(nodes) = scope.view.nodes.known() else {
-        return Verdict::Healthy;
+        return Vec::new();
     };
     let checked = |machine: &DevMachine| {
         let name = metadata::name(machine);
@@ -44,23 +44,25 @@ pub fn check(scope: &ClusterScope, clock: &dyn Clock) -> Verdict {
             name,
         }
     };
-    let machines: Vec<_> = scope.machines.iter().map(checked).collect();
-    health_check::check(scope.cluster.spec.machine_health_check.as_ref(), &machines)
+    scope.machines.iter().map(checked).collect()
 }
 
 /// Deletes the `DevMachine` that has to be replaced. Its pool or the cluster creates another one.
-pub async fn replace(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    let (Verdict::Replace(name) | Verdict::Lost(name)) = check(scope, &*ctx.clock) else { return Ok(()) };
+pub async fn replace(
+    name: &str,
+    scope: &ClusterScope,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
     let Some(machine) = scope.machines.iter().find(|machine| machine.name_any() == name) else {
         return Ok(());
     };
     // The watches can be late: etcd may have lost its quorum, an upgrade may have started, and the kubelet may have recovered.
     let Some(child) = &scope.child else { return Ok(()) };
-    let node = child.get_node(&name).await?;
+    let node = child.get_node(name).await?;
     let cause = if machine::is_lost(machine) {
         "the host no longer has its disk"
     } else if node.is_none_or(|node| nodes::is_ready(&node))
-        || upgrade_journal::is_locked(&ctx.client, &scope.cluster).await?
+        || lock::is_locked(&ctx.client, &scope.cluster).await?
     {
         return Ok(());
     } else {

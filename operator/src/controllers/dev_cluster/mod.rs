@@ -6,6 +6,7 @@ mod etcd_recovery;
 mod execute;
 mod health_check;
 mod lost_allocations;
+mod network;
 mod observe;
 mod orphaned_nodes;
 mod pod_problems;
@@ -20,11 +21,12 @@ use std::time::Duration;
 
 use kube::Api;
 use kube::runtime::controller::Action;
+use scope::ClusterScope;
 use seedbed_crds::{DeletionPolicy, DevCluster};
 use seedbed_planner::allocation::Allocations;
-use seedbed_planner::cluster::{self, Decision};
+use seedbed_planner::cluster::{self, Assessment, Decision};
 use seedbed_planner::effect::Effect as _;
-use seedbed_planner::health_check::Verdict;
+use seedbed_planner::health_check::HealthCheckResult;
 
 use crate::cache::SharedWatches;
 use crate::error::ReconcileError;
@@ -37,7 +39,6 @@ use crate::reconcile::write_status::write_status;
 use crate::reconcile::{ControllerContext, finalizer};
 use crate::resources::cluster::is_initialized;
 use crate::runtime::effect;
-use scope::ClusterScope;
 
 /// Interval until the first state of the cluster's own API is known. Without it, a healthy cluster would be
 /// reported as Unknown for a moment after the operator starts.
@@ -74,7 +75,7 @@ async fn reconcile(cached: &DevCluster, ctx: &ControllerContext) -> Result<Actio
             return Ok(Action::await_change());
         }
         let (effect, work) = (cluster::Effect::AddFinalizer, execute::add_finalizer(&cluster, ctx));
-        return match effect::execute(describe(&cluster), effect, work).await {
+        return match effect::execute(describe(&cluster), effect.clone(), work).await {
             Ok(()) => Ok(Action::requeue(Duration::ZERO)),
             Err(error) => report_failure(&api, &cluster, None, effect.describe(), error, ctx).await,
         };
@@ -110,9 +111,11 @@ async fn reconcile_normal(
             return report_failure(api, &scope.cluster, scope.allocations(), OBSERVATION, error, ctx).await;
         }
     };
-    let execute = |effect| execute::execute(effect, observed.recovery.as_ref(), scope, ctx);
+    let namespace = metadata::namespace(&scope.cluster);
+    let assessment = Assessment::of(&observed, &|name| ctx.caches.has_upgrade(&namespace, name));
+    let execute = |effect| execute::execute(effect, &addons, scope, ctx);
     let (decision, (), error) =
-        execute_decision(cluster::decide(&observed), &scope.cluster, ctx, execute).await;
+        execute_decision(cluster::decide(&observed, &assessment), &scope.cluster, ctx, execute).await;
     if decision == Decision::Run(cluster::Effect::RestoreAllocations)
         && error.is_none()
         && !observed.initialized
@@ -120,7 +123,13 @@ async fn reconcile_normal(
         // The restored allocations may know better than the status that follows from this observation.
         return Ok(Action::requeue(POLL_INTERVAL));
     }
-    let input = status::StatusInput { scope, observed: &observed, decision: &decision, addons: &addons };
+    let input = status::StatusInput {
+        scope,
+        observed: &observed,
+        assessment: &assessment,
+        decision: &decision,
+        addons: &addons,
+    };
     let status = status::build(&input, ctx.clock.now());
     let postponed = ctx.statuses.write_throttled(api, &scope.cluster, status).await?;
     if let Some(error) = error {
@@ -134,11 +143,11 @@ async fn reconcile_normal(
     if !scope.pod_problems.is_empty() {
         interval = interval.min(RETRY_INTERVAL);
     }
-    match &observed.health {
-        Verdict::Due(remaining) => interval = interval.min(remaining.unsigned_abs()),
+    match &assessment.health {
+        HealthCheckResult::Due(remaining) => interval = interval.min(remaining.unsigned_abs()),
         // No watch reports that a volume is gone.
-        Verdict::Blocked(_) => interval = interval.min(RETRY_INTERVAL),
-        Verdict::Healthy | Verdict::Lost(_) | Verdict::Replace(_) => {}
+        HealthCheckResult::Blocked(_) => interval = interval.min(RETRY_INTERVAL),
+        HealthCheckResult::Healthy | HealthCheckResult::Lost(_) | HealthCheckResult::Replace(_) => {}
     }
     Ok(Action::requeue(postponed.map_or(interval, |postponed| postponed.min(interval))))
 }
@@ -161,7 +170,7 @@ async fn reconcile_delete(
         let note = "retained machines, volumes, network and Secrets; Seedbed no longer manages them";
         ctx.events.publish(cluster, EventType::Normal, "Retained", "Delete", note).await;
     }
-    let execute = |effect| execute::execute(effect, None, scope, ctx);
+    let execute = |effect| execute::execute(effect, &None, scope, ctx);
     let (decision, (), error) = execute_decision(decision, cluster, ctx, execute).await;
     if is_last && error.is_none() {
         return Ok(Action::await_change());

@@ -1,25 +1,19 @@
 //! Observes everything that decisions about a cluster depend on.
 
-use std::collections::BTreeSet;
-
-use ipnet::Ipv4Net;
 use kube::core::ObjectMeta;
 use seedbed_crds::{DeletionPolicy, DevCluster, DevMachine};
-use seedbed_hypervisor::{HypervisorError, NetworkInfo, Reservation};
-use seedbed_planner::allocation::Allocations;
-use seedbed_planner::cluster::{
-    AllocationState, ClusterDeletion, ClusterObservation, ControlPlaneMachine, NetworkState,
-};
+use seedbed_planner::cluster::{AllocationState, ClusterDeletion, ClusterObservation};
+use seedbed_planner::control_plane::ControlPlaneMachine;
 use seedbed_planner::machine_template::Template;
-use seedbed_planner::{Observed, machine_template};
+use seedbed_planner::{Observed, local_volumes, machine_template, names};
 
 use super::addons::ObservedAddons;
 use super::scope::{self, ClusterScope};
-use super::{addons, etcd_recovery, health_check, lost_allocations, orphaned_nodes, upgrades, validation};
+use super::{
+    addons, etcd_recovery, health_check, lost_allocations, network, orphaned_nodes, upgrades, validation,
+};
 use crate::cluster_state::access::api_server_address;
-use crate::cluster_state::allocations::StoredAllocations;
-use crate::cluster_state::node_cidrs::HostCidrs;
-use crate::cluster_state::{allocations, node_cidrs, secrets};
+use crate::cluster_state::{allocations, secrets};
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::reconcile::{ControllerContext, file_contents};
@@ -65,7 +59,7 @@ pub async fn observe(
         paused: scope.cluster.spec.paused,
         spec: validation::validate(scope, &files, ctx).await?,
         host: match &scope.host {
-            None => Observed::Unknown("the HypervisorHost does not exist".to_owned()),
+            None => Observed::unknown("the HypervisorHost does not exist"),
             Some((_, hypervisor)) => Observed::from(hypervisor.host().await).map(drop),
         },
         allocations: match (&scope.allocations_problem, stored) {
@@ -74,17 +68,17 @@ pub async fn observe(
             (None, Some(_)) => AllocationState::Stored,
             (None, None) => AllocationState::Missing,
         },
-        cidr_conflict: has_cidr_conflict(scope, ctx).await?,
+        cidr_conflict: network::has_cidr_conflict(scope, ctx).await?,
         pki,
         secret_owners: !pki || ctx.cluster_state.has_current_secret_owners(&scope.cluster).await?,
         stale_reservations: stored.is_some_and(|stored| {
-            current_allocations(stored, &scope.machines) != stored.allocations
-                || !stale_reservations(scope, stored, found_network).is_empty()
+            network::current_allocations(stored, &scope.machines) != stored.allocations
+                || !network::stale_reservations(scope, stored, found_network).is_empty()
         }),
         missing_reservations: stored
-            .is_some_and(|stored| !missing_reservations(scope, stored, found_network).is_empty()),
-        orphaned_nodes: orphaned_nodes::exist(scope),
-        network: network(scope, network_info),
+            .is_some_and(|stored| !network::missing_reservations(scope, stored, found_network).is_empty()),
+        orphaned_nodes: orphaned_nodes::names(scope),
+        network: network::state(scope, network_info),
         // There is no kubeconfig before there are keys.
         kubeconfig: (pki || initialized) && ctx.cluster_state.has_kubeconfig(&scope.cluster, stored).await?,
         initialized,
@@ -98,10 +92,15 @@ pub async fn observe(
                 ..control_plane_machine(scope, machine)
             })
             .collect(),
-        recovery: etcd_recovery::next_step(scope, ctx).await?,
-        health: health_check::check(scope, &*ctx.clock),
+        reserved_indices: local_volumes::reserved_indices(
+            &scope.volumes,
+            &names::control_plane_prefix(&name),
+        ),
+        etcd: etcd_recovery::observe(scope, ctx).await?,
+        health_check: scope.cluster.spec.machine_health_check.clone(),
+        machines: health_check::observe(scope, &*ctx.clock),
         endpoint_known: api_server.is_some(),
-        addons_outdated: addons::next_action(scope, addons).is_some(),
+        addons: addons::for_planner(scope, addons),
         upgrade_updates_addons: ctx
             .caches
             .active_upgrade(&scope.cluster)
@@ -109,8 +108,10 @@ pub async fn observe(
             .is_some_and(updates_addons),
         preflight_failed: upgrades::has_failed_preflight(&scope.cluster, ctx),
         upgrading: ctx.caches.active_upgrade(&scope.cluster).is_some(),
-        version: upgrades::decide(scope, ctx),
-        expired_upgrades: upgrades::expired(scope, ctx),
+        versions: upgrades::observe(scope, ctx),
+        // The schema allows no negative limit.
+        upgrade_history_limit: usize::try_from(scope.cluster.spec.upgrade_history_limit)
+            .unwrap_or(usize::MAX),
     })
 }
 
@@ -127,15 +128,6 @@ pub fn control_plane_machine(scope: &ClusterScope, machine: &DevMachine) -> Cont
     }
 }
 
-async fn has_cidr_conflict(scope: &ClusterScope, ctx: &ControllerContext) -> Result<bool, ReconcileError> {
-    match (&scope.host, &scope.stored) {
-        (Some((host, hypervisor)), Some(stored)) => {
-            node_cidrs::has_conflict(&scope.cluster, stored, host, hypervisor.as_ref(), &ctx.client).await
-        }
-        _ => Ok(false),
-    }
-}
-
 /// Returns the UIDs of the control plane machines on which kubeadm was started. It reads the machines from the API
 /// server, because a stale cache entry would cause new keys for a machine that has others.
 async fn machines_with_keys(
@@ -148,94 +140,6 @@ async fn machines_with_keys(
     Ok(control_planes.filter(is_started).map(metadata::uid).collect())
 }
 
-/// Returns reservations that the network lacks although their machines are nodes. Other machines create their
-/// reservation themselves.
-pub fn missing_reservations(
-    scope: &ClusterScope,
-    stored: &StoredAllocations,
-    network: Option<&NetworkInfo>,
-) -> Vec<Reservation> {
-    let Some(network) = network.filter(|network| is_owned(scope, network)) else {
-        return Vec::new();
-    };
-    let machines = scope.machines.iter().filter(|m| machine::is_node(m));
-    machines
-        .filter_map(|machine| {
-            let allocated = stored.allocations.machine(&metadata::name(machine), &metadata::uid(machine))?;
-            Some(allocations::reservation(&metadata::name(machine), allocated))
-        })
-        .filter(|reservation| !network.reservations.contains(reservation))
-        .collect()
-}
-
-/// Returns the allocations without those of machines that no longer exist.
-pub fn current_allocations(stored: &StoredAllocations, machines: &[DevMachine]) -> Allocations {
-    let existing: BTreeSet<String> = machines.iter().map(metadata::uid).collect();
-    stored.allocations.retain(|uid| existing.contains(uid))
-}
-
-fn is_owned(scope: &ClusterScope, network: &NetworkInfo) -> bool {
-    network.belongs_to(&metadata::uid(&scope.cluster))
-}
-
-/// Returns reservations of the network that belong to no machine: a delayed request created them after their
-/// machine was deleted.
-pub fn stale_reservations(
-    scope: &ClusterScope,
-    stored: &StoredAllocations,
-    network: Option<&NetworkInfo>,
-) -> Vec<Reservation> {
-    let Some(network) = network.filter(|network| is_owned(scope, network)) else {
-        return Vec::new();
-    };
-    let needed = allocations::reservations(stored);
-    // The allocation of a running machine can be lost. The cluster restores it from the reservation.
-    let lost = scope.machines.iter().filter(|m| machine::lacks_allocation(m, &stored.allocations));
-    let lost: Vec<String> = lost.map(metadata::name).collect();
-    let reserved = network.reservations.iter().filter(|reservation| !lost.contains(&reservation.hostname));
-    reserved.filter(|reservation| !needed.contains(reservation)).cloned().collect()
-}
-
-fn network(
-    scope: &ClusterScope,
-    found: Result<Option<NetworkInfo>, HypervisorError>,
-) -> Observed<NetworkState> {
-    if scope.host.is_none() {
-        return Observed::Unknown("the HypervisorHost does not exist".to_owned());
-    }
-    let uid = metadata::uid(&scope.cluster);
-    Observed::from(found).map(|found| match found {
-        None => NetworkState::Missing,
-        Some(network) => match &network.owner {
-            Some(owner) if owner.cluster_uid == uid && network.active => NetworkState::Active,
-            Some(owner) if owner.cluster_uid == uid => NetworkState::Missing,
-            Some(owner) => NetworkState::Foreign(format!(
-                "its metadata names cluster {}/{} with UID {}, expected {uid}",
-                owner.namespace, owner.cluster, owner.cluster_uid
-            )),
-            None => NetworkState::Foreign("it has no Seedbed metadata".to_owned()),
-        },
-    })
-}
-
-/// Returns all CIDRs in use: those of others on the cluster's host, and the cluster's own for pods and
-/// services.
-pub async fn used_cidrs(
-    scope: &ClusterScope,
-    host_cidrs: &mut HostCidrs,
-    ctx: &ControllerContext,
-) -> Result<Vec<Ipv4Net>, ReconcileError> {
-    let Some((host, hypervisor)) = &scope.host else {
-        return Ok(Vec::new());
-    };
-    let uid = metadata::uid(&scope.cluster);
-    let mut used =
-        host_cidrs.used_by_others(&uid, host, hypervisor.as_ref(), &ctx.client, ctx.clock.elapsed()).await?;
-    used.extend(scope.plan.as_ref().map(|p| p.pod_cidr));
-    used.extend(scope.cluster.spec.network.service_cidr.parse::<Ipv4Net>().ok());
-    Ok(used)
-}
-
 /// Observes a cluster that is being deleted.
 pub async fn observe_deletion(
     scope: &ClusterScope,
@@ -246,7 +150,7 @@ pub async fn observe_deletion(
     let network = match &scope.host {
         // The network is created after the allocations.
         None if scope.stored.is_none() || retain => Observed::Known(false),
-        None => Observed::Unknown(format!(
+        None => Observed::unknown(format!(
             "HypervisorHost {} does not exist: create it again to delete the network there, or set spec.deletionPolicy to Retain to leave the network on the host",
             scope.cluster.spec.host_ref.name
         )),
@@ -273,7 +177,11 @@ pub async fn observe_deletion(
         retain,
         undeleted_machines: scope.machines.iter().filter(|m| is_undeleted(&m.metadata)).count(),
         machines: scope.machines.len(),
-        undeleted_upgrades: upgrades.iter().filter(|u| is_undeleted(&u.metadata)).count(),
+        undeleted_upgrades: upgrades
+            .iter()
+            .filter(|u| is_undeleted(&u.metadata))
+            .map(metadata::name)
+            .collect(),
         upgrades: upgrades.len(),
         network,
         undeleted_secrets: secrets.iter().chain(&allocations).filter(|m| is_undeleted(m)).count(),

@@ -13,31 +13,31 @@ use crate::error::ReconcileError;
 use crate::kube_ext::events::EventType;
 use crate::reconcile::ControllerContext;
 
-/// Returns true if the cluster has orphaned nodes, as far as its watch knows.
-pub fn exist(scope: &ClusterScope) -> bool {
-    let mut nodes = scope.view.nodes.known().into_iter().flatten();
-    nodes.any(|node| is_orphaned(node, &scope.machines, scope))
+/// Returns the orphaned nodes, as far as the cluster's watch knows.
+pub fn names(scope: &ClusterScope) -> Vec<String> {
+    let nodes = scope.view.nodes.known().into_iter().flatten();
+    nodes.filter(|node| is_orphaned(node, &scope.machines, scope)).map(|node| node.name_any()).collect()
 }
 
 /// Deletes the orphaned nodes. It reads machines and nodes from the API servers, because a stale cache may
 /// lack a new machine or show a kubelet as unreachable that has recovered.
-pub async fn delete(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
+pub async fn delete(
+    names: &[String],
+    scope: &ClusterScope,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
     let Some(child) = ctx.child_clients.client_for(&scope.cluster, scope.stored.as_ref()).await? else {
         return Ok(());
     };
     let machines = scope::list_machines(&scope.cluster, ctx).await?;
-    for cached in scope.view.nodes.known().into_iter().flatten() {
-        if !is_orphaned(cached, &machines, scope) {
-            continue;
-        }
-        let name = cached.name_any();
-        let Some(node) = child.get_node(&name).await? else {
+    for name in names {
+        let Some(node) = child.get_node(name).await? else {
             continue;
         };
         if !is_orphaned(&node, &machines, scope) {
             continue;
         }
-        child.delete_node(&name, &node.uid().unwrap_or_default()).await?;
+        child.delete_node(name, &node.uid().unwrap_or_default()).await?;
         let message = format!("deleted node {name} because its DevMachine no longer exists");
         let events = &ctx.events;
         events.publish(&scope.cluster, EventType::Normal, "NodeRemoved", "Delete", &message).await;

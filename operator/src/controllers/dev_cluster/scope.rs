@@ -10,7 +10,6 @@ use seedbed_planner::decision::Wait;
 use seedbed_planner::local_volumes::LocalVolumes;
 use seedbed_planner::{Observed, names};
 
-use super::addons;
 use super::pod_problems::PodProblems;
 use crate::child::{CachedState, ChildCluster};
 use crate::cluster_state::allocations::StoredAllocations;
@@ -18,12 +17,12 @@ use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::describe;
 use crate::reconcile::{ControllerContext, local_volumes};
-use crate::render::ClusterPlan;
+use crate::render::ClusterConfig;
+use crate::resources::cluster::has_addons;
 use crate::resources::{machine, timing_profile};
 
 /// A cluster with the objects that it references.
 pub struct ClusterScope {
-    /// The cluster.
     pub cluster: DevCluster,
     /// Its host, with a connection; none if `spec.hostRef` names no host.
     pub host: Option<(HypervisorHost, Arc<dyn Hypervisor>)>,
@@ -32,16 +31,13 @@ pub struct ClusterScope {
     /// Why its allocations are unusable, and what to do.
     pub allocations_problem: Option<String>,
     /// Its kubeadm configuration; none without a host or with an invalid spec.
-    pub plan: Option<ClusterPlan>,
-    /// Its machines.
+    pub config: Option<ClusterConfig>,
     pub machines: Vec<DevMachine>,
-    /// Its pools.
     pub pools: Vec<NodePool>,
     /// The volumes on its nodes. They are read only if a machine may have to be created or deleted.
     pub volumes: Observed<LocalVolumes>,
     /// The client of its own API; none before it has an address and keys, or if these are unusable.
     pub child: Option<Arc<dyn ChildCluster>>,
-    /// The state of its own API.
     pub view: CachedState,
     /// Whether the watches of its own API have reported their first state. True for a cluster without an API.
     pub child_has_synced: bool,
@@ -50,7 +46,6 @@ pub struct ClusterScope {
 }
 
 impl ClusterScope {
-    /// Returns the name of the cluster's network on the host.
     pub fn network(&self) -> String {
         names::network(&metadata::namespace(&self.cluster), &metadata::name(&self.cluster))
     }
@@ -72,12 +67,10 @@ impl ClusterScope {
         self.stored.as_ref().map(|stored| &stored.allocations)
     }
 
-    /// Returns the control plane machines.
     pub fn control_planes(&self) -> Vec<&DevMachine> {
         machine::control_planes(&self.machines)
     }
 
-    /// Returns the desired number of control plane machines.
     pub fn desired_control_planes(&self) -> usize {
         usize::try_from(self.cluster.spec.control_plane.replicas).unwrap_or(1)
     }
@@ -125,8 +118,8 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
         Err(error) if error.is_permanent() && !error.is_newer_format() => (None, Some(error.to_string())),
         Err(error) => return Err(error),
     };
-    let plan = host.as_ref().and_then(|(host, _)| {
-        ClusterPlan::new(&cluster, timing_profile::for_cluster(&cluster, host), &host.spec).ok()
+    let config = host.as_ref().and_then(|(host, _)| {
+        ClusterConfig::new(&cluster, timing_profile::for_cluster(&cluster, host), &host.spec).ok()
     });
     let mut machines = ctx.caches.machines_of_cluster(&cluster);
     if machines.is_empty() && cluster.metadata.deletion_timestamp.is_some() {
@@ -136,7 +129,7 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
     machines.iter().try_for_each(machine::check_format)?;
     let (child, view) = match ctx.child_clients.client_for(&cluster, stored.as_ref()).await {
         Ok(Some(child)) => {
-            if addons::exist(&cluster) {
+            if has_addons(&cluster) {
                 child.watch_releases();
             }
             let view = child.cached_state();
@@ -156,12 +149,12 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
     let mut scope = ClusterScope {
         pod_problems,
         pools: ctx.caches.pools_of_cluster(&cluster),
-        volumes: local_volumes::not_read(),
+        volumes: Observed::NOT_READ,
         cluster,
         host,
         stored,
         allocations_problem,
-        plan,
+        config,
         machines,
         child,
         view,
@@ -173,7 +166,6 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
     Ok(scope)
 }
 
-/// Reads the cluster's machines from the API server.
 pub async fn list_machines(
     cluster: &DevCluster,
     ctx: &ControllerContext,

@@ -10,7 +10,7 @@ use seedbed_crds::{
 use seedbed_planner::Observed;
 use seedbed_planner::names::GENERATION_ANNOTATION;
 use seedbed_planner::upgrade::Version;
-use seedbed_planner::upgrade::version_target::{self, Upgrade, VersionDecision};
+use seedbed_planner::upgrade::version_target::{Upgrade, VersionObservation};
 
 use super::scope::ClusterScope;
 use crate::error::ReconcileError;
@@ -23,8 +23,8 @@ use crate::resources::upgrade;
 /// Interval at which the watch refreshes the version of an API server.
 const VERSION_REFRESH_INTERVAL: SignedDuration = SignedDuration::from_mins(3);
 
-/// Decides how the cluster gets to `spec.version`; none before its control plane is initialized.
-pub fn decide(scope: &ClusterScope, ctx: &ControllerContext) -> Option<VersionDecision> {
+/// Returns none before the control plane is initialized.
+pub fn observe(scope: &ClusterScope, ctx: &ControllerContext) -> Option<VersionObservation> {
     let cluster = &scope.cluster;
     if !cluster.status.as_ref().is_some_and(|status| status.initialized) {
         return None;
@@ -33,21 +33,19 @@ pub fn decide(scope: &ClusterScope, ctx: &ControllerContext) -> Option<VersionDe
         Observed::Unknown(why) => Observed::Unknown(why.clone()),
         Observed::Known(text) => match Version::parse(text) {
             Some(version) => Observed::Known(version),
-            None => Observed::Unknown(format!(
+            None => Observed::unknown(format!(
                 "cannot parse the API server's version: found {text:?}, expected for example v1.35.4"
             )),
         },
     };
-    let observed = version_target::VersionObservation {
+    Some(VersionObservation {
         cluster: metadata::name(cluster),
         generation: cluster.metadata.generation.unwrap_or_default(),
         desired: Version::parse(&cluster.spec.version)?,
         running,
         releases: ctx.caches.release_versions().iter().filter_map(|text| Version::parse(text)).collect(),
         upgrades: upgrades(scope, ctx),
-    };
-    let namespace = metadata::namespace(cluster);
-    Some(version_target::decide(&observed, &|name| ctx.caches.has_upgrade(&namespace, name)))
+    })
 }
 
 /// Returns true if an upgrade of the cluster cannot start, because its preflight has found errors.
@@ -60,22 +58,12 @@ pub fn has_failed_preflight(cluster: &DevCluster, ctx: &ControllerContext) -> bo
         .any(|upgrade| !upgrade.spec.dry_run && has_failed(&upgrade))
 }
 
-/// Returns the upgrades that the operator created for the cluster.
 pub fn generated(cluster: &DevCluster, ctx: &ControllerContext) -> Vec<ClusterUpgrade> {
     let uid = metadata::uid(cluster);
     ctx.caches
         .upgrades_of(&metadata::namespace(cluster), &metadata::name(cluster))
         .filter(|upgrade| metadata::cluster_uid(upgrade) == Some(uid.as_str()))
         .collect()
-}
-
-/// Returns the names of upgrades that exceed `spec.upgradeHistoryLimit`.
-pub fn expired(scope: &ClusterScope, ctx: &ControllerContext) -> Vec<String> {
-    let cluster = &scope.cluster;
-    let generation = cluster.metadata.generation.unwrap_or_default();
-    // The schema allows no negative limit.
-    let limit = usize::try_from(cluster.spec.upgrade_history_limit).unwrap_or(usize::MAX);
-    version_target::exceeding_history_limit(&upgrades(scope, ctx), limit, generation)
 }
 
 /// Returns the upgrades of the cluster, the oldest first.
@@ -107,12 +95,12 @@ fn upgrades(scope: &ClusterScope, ctx: &ControllerContext) -> Vec<Upgrade> {
         .collect()
 }
 
-/// Creates the upgrade that was decided.
-pub async fn create(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    let Some(VersionDecision::CreateUpgrade(name, version)) = decide(scope, ctx) else {
-        return Ok(());
-    };
-    let cluster = &scope.cluster;
+pub async fn create(
+    name: &str,
+    version: Version,
+    cluster: &DevCluster,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
     let spec = ClusterUpgradeSpec {
         cluster_ref: LocalReference { name: metadata::name(cluster) },
         version: version.to_string(),
@@ -127,7 +115,7 @@ pub async fn create(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(),
         skip_preflight: Vec::new(),
     };
     let generation = cluster.metadata.generation.unwrap_or_default().to_string();
-    let mut upgrade = ClusterUpgrade::new(&name, spec);
+    let mut upgrade = ClusterUpgrade::new(name, spec);
     upgrade.metadata = ObjectMeta {
         namespace: cluster.metadata.namespace.clone(),
         labels: Some(metadata::cluster_labels(cluster)),
@@ -143,30 +131,13 @@ pub async fn create(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(),
     }
 }
 
-/// Deletes upgrades that `spec.version` no longer needs, and those that exceed the history limit.
-pub async fn delete(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    let cluster = &scope.cluster;
-    let mut names = expired(scope, ctx);
-    if let Some(VersionDecision::DeleteUpgrade(name)) = decide(scope, ctx) {
-        names.push(name);
-    }
-    let upgrades = ctx.caches.upgrades_of(&metadata::namespace(cluster), &metadata::name(cluster));
-    let obsolete = upgrades.filter(|upgrade| names.contains(&upgrade.name_any()));
-    delete_all(obsolete, ctx).await
-}
-
-/// Deletes all upgrades that the operator created for the cluster.
-pub async fn delete_generated(cluster: &DevCluster, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    let generated = generated(cluster, ctx).into_iter();
-    let remaining = generated.filter(|upgrade| upgrade.metadata.deletion_timestamp.is_none());
-    delete_all(remaining, ctx).await
-}
-
-async fn delete_all(
-    upgrades: impl Iterator<Item = ClusterUpgrade>,
+pub async fn delete(
+    names: &[String],
+    cluster: &DevCluster,
     ctx: &ControllerContext,
 ) -> Result<(), ReconcileError> {
-    for upgrade in upgrades {
+    let upgrades = ctx.caches.upgrades_of(&metadata::namespace(cluster), &metadata::name(cluster));
+    for upgrade in upgrades.filter(|upgrade| names.contains(&upgrade.name_any())) {
         delete_object(&ctx.client, &upgrade).await?;
     }
     Ok(())

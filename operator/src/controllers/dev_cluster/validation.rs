@@ -9,14 +9,14 @@ use seedbed_crds::{DevCluster, DevClusterSpec, HypervisorHost, LocalReference};
 use seedbed_planner::cluster::SpecError;
 use seedbed_planner::{ipam, names};
 
-use super::observe::used_cidrs;
+use super::network::used_cidrs;
 use super::scope::ClusterScope;
 use crate::cache::ObjectCaches;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::file_contents::Files;
-use crate::render::ClusterPlan;
+use crate::render::ClusterConfig;
 use crate::resources::cluster::is_initialized;
 use crate::resources::{release, timing_profile};
 
@@ -47,13 +47,13 @@ pub async fn validate(
         return problem(reason, message);
     }
     let validation =
-        ClusterPlan::new(&scope.cluster, timing_profile::for_cluster(&scope.cluster, host), &host.spec)
-            .and_then(|plan| plan.check().map(|conflicts| (plan, conflicts)));
-    let (plan, conflicts) = match validation {
+        ClusterConfig::new(&scope.cluster, timing_profile::for_cluster(&scope.cluster, host), &host.spec)
+            .and_then(|config| config.check().map(|conflicts| (config, conflicts)));
+    let (config, conflicts) = match validation {
         Ok(valid) => valid,
         Err(error) => return problem(error.reason(), error.to_string()),
     };
-    if let Some((reason, message)) = validate_cidrs(scope, host, &plan, ctx).await? {
+    if let Some((reason, message)) = validate_cidrs(scope, host, &config, ctx).await? {
         return problem(reason, message);
     }
     if let Err(message) = &files.contents {
@@ -142,7 +142,7 @@ fn validate_release(spec: &DevClusterSpec, caches: &ObjectCaches) -> Option<(Rea
 async fn validate_cidrs(
     scope: &ClusterScope,
     host: &HypervisorHost,
-    plan: &ClusterPlan,
+    config: &ClusterConfig,
     ctx: &ControllerContext,
 ) -> Result<Option<(Reason, String)>, ReconcileError> {
     let network = &scope.cluster.spec.network;
@@ -152,7 +152,8 @@ async fn validate_cidrs(
     };
     let requested = network.node_cidr.as_deref().and_then(parse);
     if requested.is_none() {
-        for (field, cidr) in [("podCIDR", Some(plan.pod_cidr)), ("serviceCIDR", parse(&network.service_cidr))]
+        for (field, cidr) in
+            [("podCIDR", Some(config.pod_cidr)), ("serviceCIDR", parse(&network.service_cidr))]
         {
             if let Some(cidr) = cidr.filter(|cidr| ipam::overlaps(cidr, &pool)) {
                 let message = format!(

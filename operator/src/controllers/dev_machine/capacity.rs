@@ -14,7 +14,7 @@ use crate::resources::machine;
 pub async fn check(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Result<(), String>> {
     let host_info = match scope.hypervisor.host().await {
         Ok(host_info) => host_info,
-        Err(error) => return Observed::Unknown(error.to_string()),
+        Err(error) => return Observed::unknown(error.to_string()),
     };
     let (allocated, mut waiting): (Vec<_>, Vec<_>) = ctx
         .caches

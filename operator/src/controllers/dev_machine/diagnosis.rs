@@ -30,7 +30,7 @@ pub async fn component_error(
         return None;
     }
     let uid = metadata::uid(&scope.machine);
-    let interval = INTERVALS[usize::from(scope.plan.timing == TimingProfile::Relaxed)];
+    let interval = INTERVALS[usize::from(scope.config.timing == TimingProfile::Relaxed)];
     let last = ctx.component_errors.get(&uid, ctx.clock.elapsed());
     if let Some((_, error)) = last.filter(|(asked, _)| ctx.clock.elapsed().saturating_sub(*asked) < interval)
     {

@@ -1,11 +1,8 @@
 //! Executes one effect on a machine. Every effect is idempotent.
 
-use seedbed_crds::{BootstrapPhase, BootstrapStatus, DevMachineStatus, ExtraDisk, MachineRole, Quantity};
+use seedbed_crds::{BootstrapPhase, BootstrapStatus, DevMachineStatus, MachineRole};
 use seedbed_hypervisor::digest::hex;
-use seedbed_hypervisor::{
-    Boot, DiskSpec, DomainSpec, DomainType, HypervisorError, NicSpec, Owner, VolumeFormat, VolumeSpec,
-};
-use seedbed_mutations::mutation;
+use seedbed_hypervisor::{HypervisorError, VolumeFormat};
 use seedbed_planner::machine::Effect;
 use seedbed_planner::names;
 use serde_json::json;
@@ -13,16 +10,16 @@ use sha2::{Digest, Sha256};
 
 use super::observe::StatusDetails;
 use super::scope::MachineScope;
+use super::specs::{allocated, config, domain_spec, extra_volume, nic, root_volume};
 use super::{etcd, join, resize};
 use crate::child::drain;
 use crate::cluster_state::{allocations, node_cidrs};
 use crate::error::{ReconcileError, StepKind};
+use crate::hosts::guest_jobs;
 use crate::hosts::in_memory_source::InMemorySource;
-use crate::hosts::{guest_jobs, releases};
 use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::describe;
 use crate::reconcile::{ControllerContext, file_contents};
-use crate::render::MachinePlan;
 use crate::resources::machine;
 
 /// Timeout for the upload of a cloud-init volume.
@@ -36,7 +33,6 @@ pub struct Outcome {
     pub bootstrap: Option<BootstrapStatus>,
     /// Whether the guest was asked to shut down.
     pub shutdown_started: bool,
-    /// Whether a drain was started.
     pub drain_started: bool,
     /// Whether the request to restart the machine was removed. The machine has to be read again afterwards.
     pub restart_completed: bool,
@@ -46,7 +42,6 @@ pub struct Outcome {
     pub blocked: Option<String>,
 }
 
-/// Executes the effect.
 #[allow(clippy::too_many_lines, reason = "one arm for each effect")]
 pub async fn execute(
     effect: Effect,
@@ -72,7 +67,7 @@ pub async fn execute(
             }
         }
         Effect::CreateCidata => {
-            let bytes = plan(scope)?.cidata().map_err(|e| ReconcileError::step(StepKind::Render, e))?;
+            let bytes = config(scope)?.cidata().map_err(|e| ReconcileError::step(StepKind::Render, e))?;
             let digest = hex(&Sha256::digest(&bytes));
             let source = InMemorySource::shared(format!("cloud-init volume of {}", scope.name()), bytes);
             host.upload_volume(&cidata, VolumeFormat::Raw, source, Some(&digest), CIDATA_UPLOAD_TIMEOUT)
@@ -95,9 +90,6 @@ pub async fn execute(
             host.set_link(&domain, owner, &nic(scope)?, effect == Effect::Connect).await?;
         }
         Effect::PersistAttempt(attempt) => {
-            if mutation!(JobBeforeWriteAhead) {
-                start_job(scope, ctx).await?;
-            }
             if !scope.joins() {
                 // Another API server used this address before.
                 ctx.child_clients.reset(&scope.cluster);
@@ -124,10 +116,7 @@ pub async fn execute(
                 });
             };
             child.resync();
-            if !mutation!(KeepToken) {
-                let token = join::token(scope, ctx).await?;
-                child.delete_token(token.id()).await?;
-            }
+            child.delete_token(join::token(scope, ctx).await?.id()).await?;
             outcome.bootstrap = finished(scope.machine.status.as_ref(), BootstrapPhase::Succeeded, None, ctx);
         }
         Effect::RecordFailure => {
@@ -241,117 +230,9 @@ async fn allocate(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), R
     let (name, uid) = (scope.name(), metadata::uid(&scope.machine));
     let extended = stored
         .allocations
-        .allocate(&metadata::uid(&scope.cluster), &name, &uid, &scope.plan.pod_cidr)
+        .allocate(&metadata::uid(&scope.cluster), &name, &uid, &scope.config.pod_cidr)
         .map_err(|e| ReconcileError::step(StepKind::AddressesExhausted, e))?;
     ctx.cluster_state.write_allocations(&scope.cluster, stored, &extended).await
-}
-
-fn allocated(
-    scope: &MachineScope,
-) -> Result<&seedbed_planner::allocation::MachineAllocation, ReconcileError> {
-    scope.allocation().ok_or_else(|| ReconcileError::Conflict {
-        object: format!("allocation of DevMachine {}/{}", scope.owner.namespace, scope.name()),
-    })
-}
-
-fn plan(scope: &MachineScope) -> Result<MachinePlan<'_>, ReconcileError> {
-    let allocation = allocated(scope)?;
-    let node_cidr = scope.stored.as_ref().map(|s| s.allocations.node_cidr).ok_or_else(|| {
-        ReconcileError::Conflict { object: format!("allocations of DevCluster {}", scope.owner.cluster) }
-    })?;
-    Ok(MachinePlan {
-        cluster: &scope.plan,
-        object: &scope.cluster,
-        pool: scope.pool.as_ref(),
-        name: scope.machine.metadata.name.as_deref().unwrap_or_default(),
-        host: &scope.machine.spec.host_ref.name,
-        allocation,
-        node_cidr,
-    })
-}
-
-fn root_volume(scope: &MachineScope, name: String) -> Result<VolumeSpec, ReconcileError> {
-    Ok(VolumeSpec {
-        name,
-        capacity_bytes: volume_size(&scope.machine.spec.machine.disk),
-        format: root_format(scope),
-        backing: Some(releases::disk_volume(release(scope)?)),
-    })
-}
-
-/// Returns an empty volume for the disk. Containers support only raw files.
-fn extra_volume(disk: &ExtraDisk, name: String) -> VolumeSpec {
-    VolumeSpec { name, capacity_bytes: volume_size(&disk.size), format: VolumeFormat::Raw, backing: None }
-}
-
-/// Rounds the size up. libvirt rounds sizes up to KiB, and a volume of another size than requested is a conflict.
-fn volume_size(size: &Quantity) -> u64 {
-    size.bytes().unwrap_or_default().next_multiple_of(1 << 20)
-}
-
-/// Returns the format of the root volume. A container's root file system is on a loop device, which supports
-/// only raw files.
-fn root_format(scope: &MachineScope) -> VolumeFormat {
-    if scope.host.spec.has_containers() { VolumeFormat::Raw } else { VolumeFormat::Qcow2 }
-}
-
-fn release(scope: &MachineScope) -> Result<&seedbed_crds::KubernetesRelease, ReconcileError> {
-    let release = scope.release.as_ref();
-    release.ok_or_else(|| ReconcileError::step(StepKind::Release, scope.missing_release()))
-}
-
-fn domain_spec(scope: &MachineScope, seed_uid: &str) -> Result<DomainSpec, ReconcileError> {
-    let [root, cidata] = scope.volumes();
-    let size = machine::desired_size(&scope.machine);
-    let emulated = scope.host.spec.is_emulated();
-    let extra = scope.extra_disks().into_iter().map(|(disk, volume)| DiskSpec {
-        volume,
-        format: VolumeFormat::Raw,
-        read_only: false,
-        serial: Some(disk.name.clone()),
-    });
-    let boot = match releases::boot_volumes(release(scope)?) {
-        Some((kernel, initrd, arguments)) => {
-            Boot::Direct { kernel, initrd, arguments: arguments + extra_kernel_arguments(emulated) }
-        }
-        None => Boot::Disk,
-    };
-    Ok(DomainSpec {
-        name: scope.domain_name(),
-        uuid: allocated(scope)?.domain_uuid,
-        owner: Owner { seed_uid: Some(seed_uid.to_owned()), ..scope.owner.clone() },
-        spec_hash: scope.machine.spec.template_hash.clone(),
-        cpus: size.cpus,
-        memory_bytes: size.memory_bytes(),
-        domain_type: if emulated {
-            DomainType::Qemu
-        } else if scope.host.spec.has_containers() {
-            DomainType::Lxc
-        } else {
-            DomainType::Kvm
-        },
-        boot,
-        disks: [
-            DiskSpec { volume: root, format: root_format(scope), read_only: false, serial: None },
-            DiskSpec { volume: cidata, format: VolumeFormat::Raw, read_only: true, serial: None },
-        ]
-        .into_iter()
-        .chain(extra)
-        .collect(),
-        nics: vec![nic(scope)?],
-    })
-}
-
-/// Returns the machine's network card.
-fn nic(scope: &MachineScope) -> Result<NicSpec, ReconcileError> {
-    let network = names::network(&scope.owner.namespace, &scope.owner.cluster);
-    Ok(NicSpec { network, mac: allocated(scope)?.mac.clone() })
-}
-
-/// Returns additional kernel arguments. An emulated processor does not speculate, so that the kernel's
-/// mitigations would only cost time.
-fn extra_kernel_arguments(emulated: bool) -> &'static str {
-    if emulated { " mitigations=off" } else { "" }
 }
 
 /// Starts the kubeadm job in the guest. A machine that joins a cluster gets its join token before. The status already
@@ -359,7 +240,7 @@ fn extra_kernel_arguments(emulated: bool) -> &'static str {
 async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
     let keys = ctx.cluster_state.reload_pki(&scope.cluster).await?.ok_or_else(|| join::no_keys(scope))?;
     let token = join::derive_join_token(scope, &keys)?;
-    let plan = plan(scope)?;
+    let config = config(scope)?;
     let contents = file_contents::read(&scope.cluster, scope.pool.as_ref(), ctx).await?.contents;
     let contents = contents.map_err(|missing| ReconcileError::step(StepKind::Render, missing))?;
     if scope.joins() {
@@ -368,20 +249,15 @@ async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), 
     let files = match scope.machine.spec.role {
         MachineRole::ControlPlane if scope.joins() => {
             etcd::prepare_join(scope, ctx).await?;
-            plan.join_control_plane(&keys, token, &contents)
+            config.join_control_plane(&keys, token, &contents)
         }
-        MachineRole::ControlPlane => plan.init(&keys, token, &contents),
+        MachineRole::ControlPlane => config.init(&keys, token, &contents),
         MachineRole::Worker => {
             join::delete_node_of_predecessor(scope).await?;
-            plan.join(&keys.ca.cert_pem, token, &contents)
+            config.join(&keys.ca.cert_pem, token, &contents)
         }
     }
     .map_err(|e| ReconcileError::step(StepKind::Render, e))?;
-    if mutation!(LogSecret) {
-        for file in &files.files {
-            tracing::info!("{}", String::from_utf8_lossy(&file.content));
-        }
-    }
     let attempt = machine::bootstrap(&scope.machine).map_or(1, |bootstrap| bootstrap.attempt);
     let job = guest_jobs::job(scope.token(attempt), files);
     scope.guest.start(&job).await?;

@@ -19,7 +19,6 @@ use crate::resources::machine::{bootstrap, control_planes};
 /// Timeout for a kubelet to register its node after kubeadm succeeded.
 const NODE_REGISTRATION_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
-/// Returns the machine's join token.
 pub async fn token(scope: &MachineScope, ctx: &ControllerContext) -> Result<BootstrapToken, ReconcileError> {
     derive_join_token(scope, &*keys(scope, ctx).await?)
 }
@@ -89,7 +88,7 @@ pub async fn is_token_missing(scope: &MachineScope, ctx: &ControllerContext) -> 
     }
     let token = match token(scope, ctx).await {
         Ok(token) => token,
-        Err(error) => return Observed::Unknown(error.to_string()),
+        Err(error) => return Observed::unknown(error.to_string()),
     };
     Observed::from(child.has_token(token.id()).await).map(|found| !found)
 }
@@ -123,7 +122,6 @@ pub fn no_address() -> ReconcileError {
     ReconcileError::step(StepKind::ChildCluster, "the address of the API server is unknown".to_owned())
 }
 
-/// Returns the cluster's keys.
 async fn keys(scope: &MachineScope, ctx: &ControllerContext) -> Result<Arc<ClusterPki>, ReconcileError> {
     ctx.cluster_state.pki(&scope.cluster).await?.ok_or_else(|| no_keys(scope))
 }

@@ -10,6 +10,7 @@ mod observe;
 mod resize;
 mod scope;
 mod settings;
+mod specs;
 mod status;
 mod watches;
 
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 use kube::Api;
 use kube::runtime::controller::Action;
+use scope::MachineScope;
 use seedbed_crds::{DevCluster, DevMachine, MachineRole, NodePool};
 use seedbed_planner::decision::Decision;
 use seedbed_planner::{machine, node_pool};
@@ -34,7 +36,6 @@ use crate::reconcile::{ControllerContext, finalizer};
 use crate::resources::cluster::is_initialized;
 use crate::resources::machine::is_bootstrapped;
 use crate::runtime::effect;
-use scope::MachineScope;
 
 /// Interval at which a kubelet's requests for a serving certificate are read.
 const SERVING_REQUEST_INTERVAL: Duration = Duration::from_secs(20);

@@ -4,7 +4,6 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Node;
 use seedbed_crds::{BootstrapPhase, CniType, DevMachine, MachineRole, TimingProfile};
 use seedbed_hypervisor::{DomainInfo, Owner, PowerState};
-use seedbed_mutations::mutation;
 use seedbed_planner::etcd::Membership;
 use seedbed_planner::machine::{
     BootstrapAttempt, ControlPlane, Domain, Drain, Job, JoinAfter, MachineDeletion, MachineObservation,
@@ -41,13 +40,10 @@ const NODE_MISSING: &str = "the machine joined the cluster, but its node does no
 #[derive(Debug, Clone, Default)]
 #[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct StatusDetails {
-    /// The domain.
     pub domain: Option<DomainInfo>,
-    /// Whether the host responded.
     pub host_responded: bool,
     /// Whether a machine that is being deleted was a node, and no longer exists on the host.
     pub lost: bool,
-    /// The node.
     pub node: Option<Node>,
     /// Whether the node's status is known to be from after the machine's last start.
     pub node_is_current: bool,
@@ -67,7 +63,6 @@ pub struct StatusDetails {
 
 async fn domain(scope: &MachineScope, details: &mut StatusDetails) -> Observed<Option<Domain>> {
     let found = scope.hypervisor.domain(&scope.domain_name()).await;
-    let found = found.or_else(|error| mutation!(UnknownIsAbsent).then_some(None).ok_or(error));
     details.host_responded = found.is_ok();
     Observed::from(found).map(|found| {
         let domain = found.as_ref().map(|d| Domain {
@@ -96,7 +91,7 @@ async fn is_reserved(scope: &MachineScope) -> Observed<bool> {
 
 fn cached_node(scope: &MachineScope, details: &mut StatusDetails) -> Observed<Option<NodeView>> {
     let Some(child) = &scope.child else {
-        return Observed::Unknown(scope.no_child_because.clone());
+        return Observed::unknown(scope.child_error.clone());
     };
     node_view(scope, child.cached_node(&scope.name()), details)
 }
@@ -104,7 +99,7 @@ fn cached_node(scope: &MachineScope, details: &mut StatusDetails) -> Observed<Op
 /// Reads the node from the cluster: one that registered after the last watch event would outlive its machine.
 async fn live_node(scope: &MachineScope, details: &mut StatusDetails) -> Observed<Option<NodeView>> {
     let Some(child) = &scope.child else {
-        return Observed::Unknown(scope.no_child_because.clone());
+        return Observed::unknown(scope.child_error.clone());
     };
     let found = Observed::from(child.get_node(&scope.name()).await);
     node_view(scope, found, details)
@@ -141,7 +136,7 @@ fn node_view(
 ) -> Observed<Option<NodeView>> {
     let settings = scope.node_settings();
     if let Observed::Unknown(why) = &found {
-        details.node_unknown = Some(why.clone());
+        details.node_unknown = Some(why.to_string());
     }
     found.map(|found| {
         let view = found.as_ref().map(|n| NodeView {
@@ -163,8 +158,6 @@ fn foreign_owner(domain: &DomainInfo, owner: &Owner) -> Option<String> {
         Some(found) if found.cluster_uid == owner.cluster_uid && found.machine_uid == owner.machine_uid => {
             None
         }
-        Some(_) if mutation!(SkipUidCheck) => None,
-        None if mutation!(AdoptUnowned) => None,
         Some(found) => Some(format!(
             "its metadata names machine UID {} of cluster {}/{}, expected {}",
             found.machine_uid.as_deref().unwrap_or("none"),
@@ -183,7 +176,6 @@ pub async fn observe(
     now: Timestamp,
 ) -> (MachineObservation, StatusDetails) {
     let mut details = StatusDetails::default();
-    let not_observed = || "not observed".to_owned();
     let status = scope.machine.status.clone().unwrap_or_default();
     let attempt = status.bootstrap.as_ref().map(|b| BootstrapAttempt { phase: b.phase, number: b.attempt });
     let mut observed = MachineObservation {
@@ -196,33 +188,33 @@ pub async fn observe(
         shutdown: shutdown(&status, now),
         resize: None,
         control_plane_missing: false,
-        capacity: Observed::Unknown(not_observed()),
-        release: Observed::Unknown(not_observed()),
+        capacity: Observed::NOT_READ,
+        release: Observed::NOT_READ,
         network: if scope.stored.is_some() { Network::Down } else { Network::NoCidr },
         address: scope.allocation().map(|a| a.ip),
-        reserved: Observed::Unknown(not_observed()),
-        root_volume: Observed::Unknown(not_observed()),
-        extra_volumes: Observed::Unknown(not_observed()),
-        cidata_volume: Observed::Unknown(not_observed()),
+        reserved: Observed::NOT_READ,
+        root_volume: Observed::NOT_READ,
+        extra_volumes: Observed::NOT_READ,
+        cidata_volume: Observed::NOT_READ,
         domain: domain(scope, &mut details).await,
-        agent: Observed::Unknown(not_observed()),
+        agent: Observed::NOT_READ,
         attempt,
-        job: Observed::Unknown(not_observed()),
+        job: Observed::NOT_READ,
         job_overdue: job_overdue(&status, now),
         retry_due: retry_due(&status, now),
         keys: scope.child.is_some(),
         joins: scope.joins(),
-        accepts_joins: Observed::Unknown(not_observed()),
+        accepts_joins: Observed::NOT_READ,
         join_after: JoinAfter::of(
-            scope.plan.timing == TimingProfile::Relaxed,
-            scope.plan.cni == CniType::Bridge,
+            scope.config.timing == TimingProfile::Relaxed,
+            scope.config.cni == CniType::Bridge,
         ),
-        control_plane: Observed::Unknown(not_observed()),
+        control_plane: Observed::NOT_READ,
         replacement_version: None,
-        join_token_missing: Observed::Unknown(not_observed()),
+        join_token_missing: Observed::NOT_READ,
         node_missing: false,
         had_node: status.node.is_some(),
-        node: Observed::Unknown(not_observed()),
+        node: Observed::NOT_READ,
         serving_request: false,
     };
     if let Some(domain) = &details.domain {
@@ -246,7 +238,7 @@ pub async fn observe(
         }
         _ => {}
     }
-    if machine::is_bootstrapped(&scope.machine) && observed.node == Observed::Unknown(not_observed()) {
+    if machine::is_bootstrapped(&scope.machine) && observed.node == Observed::NOT_READ {
         // A node can outlive its domain. The status reports the node as the cluster's API does, whatever the
         // host reports.
         cached_node(scope, &mut details);
@@ -330,7 +322,7 @@ async fn observe_running(
                 _ => match scope.guest.ping().await {
                     Ok(()) => Observed::Known(true),
                     Err(error) if error.agent_unresponsive() => Observed::Known(false),
-                    Err(error) => Observed::Unknown(error.to_string()),
+                    Err(error) => Observed::unknown(error.to_string()),
                 },
             };
             if observed.joins {
@@ -403,7 +395,7 @@ async fn job(scope: &MachineScope, attempt: i32, details: &mut StatusDetails) ->
         Ok(found) => found,
         Err(error) => {
             let why = format!("cannot read the status of the kubeadm job: {error}");
-            return Observed::Unknown(why);
+            return Observed::unknown(why);
         }
     };
     let (job, log) = found.into_parts();
@@ -451,7 +443,7 @@ async fn count_volumes(scope: &MachineScope, names: &[String]) -> Observed<usize
     for name in names {
         match scope.hypervisor.volume(name).await {
             Ok(found) => count += usize::from(found.is_some()),
-            Err(error) => return Observed::Unknown(error.to_string()),
+            Err(error) => return Observed::unknown(error.to_string()),
         }
     }
     Observed::Known(count)

@@ -21,7 +21,6 @@ pub fn has_cordoned(node: &Node) -> bool {
     node.annotations().get(CORDONED_BY_ANNOTATION).is_some_and(|by| by == OPERATION)
 }
 
-/// Returns the size of a domain.
 pub fn size_of(domain: &DomainInfo) -> MachineSize {
     MachineSize::new(domain.cpus, domain.memory_bytes)
 }
@@ -45,6 +44,6 @@ pub async fn observe(
         Some(child) => {
             Resize::Draining(Observed::from(child.evictable_pods(&scope.name()).await).map(|pods| pods.len()))
         }
-        None => Resize::Draining(Observed::Unknown(scope.no_child_because.clone())),
+        None => Resize::Draining(Observed::unknown(scope.child_error.clone())),
     })
 }

@@ -10,57 +10,50 @@ use seedbed_crds::{
 use seedbed_guest_agent::Guest;
 use seedbed_hypervisor::{Hypervisor, Owner};
 use seedbed_kubeadm::config;
-use seedbed_mutations::mutation;
 use seedbed_planner::allocation::{Allocations, MachineAllocation};
 use seedbed_planner::names;
 
+use crate::capabilities;
 use crate::child::{ChildCluster, NodeSettings};
 use crate::cluster_state::allocations::StoredAllocations;
 use crate::error::{ReconcileError, StepKind};
 use crate::hosts::guest::guest_of;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
-use crate::render::ClusterPlan;
+use crate::render::ClusterConfig;
 use crate::resources::cluster::is_initialized;
 use crate::resources::machine::check_format;
 use crate::resources::timing_profile;
 
 /// A machine with the objects that it references.
 pub struct MachineScope {
-    /// The machine.
     pub machine: DevMachine,
-    /// Its cluster.
     pub cluster: DevCluster,
     /// Its pool; none for a control plane, and for a worker whose pool was deleted.
     pub pool: Option<NodePool>,
-    /// Its host.
     pub host: HypervisorHost,
     /// The connection to its host.
     pub hypervisor: Arc<dyn Hypervisor>,
-    /// The release that it is created from.
     pub release: Option<KubernetesRelease>,
     /// The cluster's allocations; none before they are written, and while they are unusable.
     pub stored: Option<StoredAllocations>,
     /// The cluster's kubeadm configuration.
-    pub plan: ClusterPlan,
+    pub config: ClusterConfig,
     /// The client of its cluster; none before the cluster has an address, and while its allocations or keys are
     /// unusable.
     pub child: Option<Arc<dyn ChildCluster>>,
     /// Why there is no client.
-    pub no_child_because: String,
-    /// Its guest.
+    pub child_error: String,
     pub guest: Guest,
     /// The owner that the domain's metadata has to name.
     pub owner: Owner,
 }
 
 impl MachineScope {
-    /// Returns the name of the machine.
     pub fn name(&self) -> String {
         metadata::name(&self.machine)
     }
 
-    /// Returns the name of its domain.
     pub fn domain_name(&self) -> String {
         names::domain(&metadata::namespace(&self.machine), &self.name())
     }
@@ -80,7 +73,12 @@ impl MachineScope {
         let (namespace, name, uid) =
             (metadata::namespace(&self.machine), self.name(), metadata::uid(&self.machine));
         [
-            names::root_volume(&namespace, &name, &uid, self.host.spec.has_containers()),
+            names::root_volume(
+                &namespace,
+                &name,
+                &uid,
+                capabilities::of(&self.host.spec).needs_short_volume_names,
+            ),
             names::cidata_volume(&namespace, &name, &uid),
         ]
     }
@@ -92,13 +90,12 @@ impl MachineScope {
             &metadata::namespace(&self.machine),
             &self.name(),
             &metadata::uid(&self.machine),
-            self.host.spec.has_containers(),
+            capabilities::of(&self.host.spec).needs_short_volume_names,
             disks.len(),
         );
         disks.iter().zip(volumes).collect()
     }
 
-    /// Returns the files of its cluster and its pool.
     pub fn files(&self) -> impl Iterator<Item = &NodeFile> {
         self.cluster.spec.files.iter().chain(self.pool.iter().flat_map(|pool| &pool.spec.files))
     }
@@ -135,11 +132,9 @@ impl MachineScope {
 
     /// Returns the token of its kubeadm job in the guest, for that attempt.
     pub fn token(&self, attempt: i32) -> String {
-        let version = self.machine.metadata.resource_version.clone();
-        let machine = version.filter(|_| mutation!(TokenOfVersion));
         names::job_token(
             &metadata::uid(&self.cluster),
-            &machine.unwrap_or_else(|| metadata::uid(&self.machine)),
+            &metadata::uid(&self.machine),
             names::BOOTSTRAP_JOB,
             attempt,
         )
@@ -168,7 +163,7 @@ impl MachineScope {
             MachineRole::Worker => self.pool.as_ref().map(|p| p.spec.node_labels.clone()).unwrap_or_default(),
         };
         let pod_cidr = self.stored.as_ref().zip(self.allocation()).and_then(|(stored, allocation)| {
-            self.plan.bridge(stored.allocations.node_cidr).ok().flatten()?.pod_cidr_of(allocation.ip).ok()
+            self.config.bridge(stored.allocations.node_cidr).ok().flatten()?.pod_cidr_of(allocation.ip).ok()
         });
         let is_control_plane = self.machine.spec.role == MachineRole::ControlPlane;
         NodeSettings { labels, is_control_plane, pod_cidr: pod_cidr.map(|c| c.to_string()) }
@@ -193,13 +188,13 @@ pub async fn load(
     };
     let pool = machine.spec.pool_ref.as_ref().and_then(|p| ctx.caches.pool(&namespace, &p.name));
     let hypervisor = ctx.hosts.hypervisor(&host);
-    let mut no_child_because = "the address of the API server is unknown".to_owned();
+    let mut child_error = "the address of the API server is unknown".to_owned();
     let stored = ctx.cluster_state.allocations(&cluster).await;
-    let stored = unless_permanent(stored, &mut no_child_because)?;
-    let plan = ClusterPlan::new(&cluster, timing_profile::for_cluster(&cluster, &host), &host.spec)
+    let stored = unless_permanent(stored, &mut child_error)?;
+    let config = ClusterConfig::new(&cluster, timing_profile::for_cluster(&cluster, &host), &host.spec)
         .map_err(|e| ReconcileError::step(StepKind::Render, e))?;
     let child = ctx.child_clients.client_for(&cluster, stored.as_ref()).await;
-    let child = unless_permanent(child, &mut no_child_because)?;
+    let child = unless_permanent(child, &mut child_error)?;
     let (_, owner, guest) = guest_of(&machine, &cluster, hypervisor.clone(), &ctx.clock);
     let version = &machine.spec.version;
     let release = match &machine.spec.release_ref {
@@ -215,9 +210,9 @@ pub async fn load(
         hypervisor,
         release,
         stored,
-        plan,
+        config,
         child,
-        no_child_because,
+        child_error,
         guest,
         owner,
     }))

@@ -198,9 +198,9 @@ async fn execute(
 fn settings_job(scope: &MachineScope, token: &str) -> Result<JobFiles, ReconcileError> {
     let spec = &scope.cluster.spec;
     let Some(allocations) = scope.allocations() else {
-        return Err(ReconcileError::step(StepKind::Allocations, scope.no_child_because.clone()));
+        return Err(ReconcileError::step(StepKind::Allocations, scope.child_error.clone()));
     };
-    let containerd = scope.plan.containerd(spec.containerd.as_ref(), allocations.node_cidr);
+    let containerd = scope.config.containerd(spec.containerd.as_ref(), allocations.node_cidr);
     let keys = spec.ssh.clone().unwrap_or_default().authorized_keys;
     let paths: Vec<_> = scope.files().map(|file| file.path.as_str()).collect();
     node_settings::render(token, &keys, &containerd, &paths)

@@ -343,7 +343,7 @@ fn addresses(scope: &MachineScope) -> Vec<MachineAddress> {
     let name = scope.name();
     vec![
         address(MachineAddressType::InternalIP, allocation.ip.to_string()),
-        address(MachineAddressType::InternalDNS, format!("{name}.{}", scope.plan.dns_zone())),
+        address(MachineAddressType::InternalDNS, format!("{name}.{}", scope.config.dns_zone())),
         address(MachineAddressType::Hostname, name),
     ]
 }
@@ -379,7 +379,7 @@ mod tests {
 
     use super::*;
     use crate::hosts::guest::guest_of;
-    use crate::render::ClusterPlan;
+    use crate::render::ClusterConfig;
     use crate::testing::kstatus::{Kstatus, assert_phases};
     use crate::testing::objects::{joined_machine, new_cluster, new_host};
     use crate::testing::virtual_clock;
@@ -389,7 +389,7 @@ mod tests {
         let hypervisor: Arc<dyn Hypervisor> = Arc::new(Unavailable::new("the test has no host"));
         let (_, owner, guest) = guest_of(&machine, &cluster, hypervisor.clone(), &virtual_clock());
         let scope = MachineScope {
-            plan: ClusterPlan::new(&cluster, TimingProfile::Standard, &host.spec).unwrap(),
+            config: ClusterConfig::new(&cluster, TimingProfile::Standard, &host.spec).unwrap(),
             machine,
             cluster,
             pool: None,
@@ -398,7 +398,7 @@ mod tests {
             release: None,
             stored: None,
             child: None,
-            no_child_because: String::new(),
+            child_error: String::new(),
             guest,
             owner,
         };

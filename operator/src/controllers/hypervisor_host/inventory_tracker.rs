@@ -4,8 +4,8 @@
 //! of all clusters on the host, instead of one per cluster and machine.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use seedbed_hypervisor::{DomainInfo, Inventory, NetworkInfo, Owner};
 
 /// The last observation of each host.
@@ -43,8 +43,8 @@ impl InventoryTracker {
         self.lock().remove(host);
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, HostSnapshot>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<String, HostSnapshot>> {
+        self.0.lock()
     }
 }
 

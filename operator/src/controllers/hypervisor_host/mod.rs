@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use inventory_tracker::InventoryTracker;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Api, ResourceExt};
@@ -23,7 +24,6 @@ use crate::metrics::HostMetrics;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::runner::run_controller;
 use crate::runtime::jitter;
-use inventory_tracker::InventoryTracker;
 
 /// Interval between two observations of a host. No event reports a storage pool that fills up, or changes
 /// that a user makes.

@@ -10,6 +10,7 @@ use seedbed_hypervisor::{DomainInfo, Hypervisor, Inventory, Owner, PowerState};
 use seedbed_planner::effect::HostEffect;
 use seedbed_planner::names;
 
+use crate::capabilities;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
@@ -189,7 +190,12 @@ async fn delete_domain(
     // interrupted.
     if let (Some(machine), Some(uid)) = (&owner.machine, &owner.machine_uid) {
         hypervisor
-            .delete_volume(&names::root_volume(&owner.namespace, machine, uid, host.has_containers()))
+            .delete_volume(&names::root_volume(
+                &owner.namespace,
+                machine,
+                uid,
+                capabilities::of(host).needs_short_volume_names,
+            ))
             .await?;
         hypervisor.delete_volume(&names::cidata_volume(&owner.namespace, machine, uid)).await?;
         for volume in inventory.volumes.iter().filter(|volume| names::is_volume_of(&volume.name, uid)) {

@@ -29,7 +29,6 @@ const UPLOAD_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval when nothing is left to do.
 const RESYNC_INTERVAL: Duration = Duration::from_mins(5);
 
-/// State of a release on one host.
 enum HostState {
     Present,
     Uploading(String),

@@ -161,8 +161,7 @@ impl Reconciler {
             }
             None => Ok(FileContents::new()),
         };
-        let mut scope =
-            PoolScope { pool, cluster, machines, contents, skewed, volumes: local_volumes::not_read() };
+        let mut scope = PoolScope { pool, cluster, machines, contents, skewed, volumes: Observed::NOT_READ };
         let mut decision = self.decide(&scope);
         if let (Some(cluster), Ok(plan)) = (&scope.cluster, &decision)
             && (plan.has_changes() || !plan.kept.is_empty())
@@ -248,7 +247,7 @@ async fn reconcile_delete(
         machines,
         contents: Ok(FileContents::new()),
         skewed: BTreeSet::new(),
-        volumes: local_volumes::not_read(),
+        volumes: Observed::NOT_READ,
     };
     let status = status::build(&scope, &PoolPlan::default(), Some(summary), None, ctx.clock.now());
     write_status(api, &scope.pool, status).await?;

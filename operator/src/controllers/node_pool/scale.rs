@@ -16,13 +16,13 @@ use serde_json::json;
 
 use super::{PoolScope, Reconciler};
 use crate::cache::live;
-use crate::cluster_state::upgrade_journal;
+use crate::cluster_state::lock;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::describe;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::delete::delete;
-use crate::render::ClusterPlan;
+use crate::render::ClusterConfig;
 use crate::resources::conditions::HasConditions;
 use crate::resources::{machine, timing_profile, worker_version};
 use crate::runtime::effect;
@@ -84,7 +84,7 @@ impl Reconciler {
         if !plan.create.is_empty() || !plan.resize.is_empty() {
             ensure_cluster_exists(cluster, ctx).await?;
             // The cache may lack an active upgrade, for example one whose status was just lost.
-            if upgrade_journal::is_locked(&ctx.client, cluster).await? {
+            if lock::is_locked(&ctx.client, cluster).await? {
                 let object = describe(cluster);
                 return Err(ReconcileError::Conflict { object });
             }
@@ -153,7 +153,7 @@ fn usable_cluster<'a>(scope: &'a PoolScope, ctx: &ControllerContext) -> Result<&
             format!("the DevCluster's HypervisorHost {} does not exist", cluster.spec.host_ref.name);
         return Err(ReadySummary::Progressing(Reason::HostNotFound, message));
     };
-    let validation = ClusterPlan::new(cluster, timing_profile::for_cluster(cluster, &host), &host.spec)
+    let validation = ClusterConfig::new(cluster, timing_profile::for_cluster(cluster, &host), &host.spec)
         .and_then(|plan| plan.check_pool(pool));
     if let Err(error) = validation {
         return Err(ReadySummary::Stalled(error.reason(), error.to_string()));

@@ -161,7 +161,7 @@ mod tests {
             machines,
             contents,
             skewed: BTreeSet::new(),
-            volumes: crate::reconcile::local_volumes::not_read(),
+            volumes: seedbed_planner::Observed::NOT_READ,
         };
         let status = build(&scope, plan, problem, None, Timestamp::UNIX_EPOCH);
         NodePool { status: Some(status), ..scope.pool }

@@ -9,11 +9,10 @@ use std::collections::BTreeSet;
 
 use kube::ResourceExt;
 use seedbed_crds::{DevCluster, DevMachine, NodePool};
-use seedbed_planner::upgrade::Version;
-use seedbed_planner::upgrade::worker_version;
+use seedbed_planner::upgrade::{Version, worker_version};
 
 use crate::child::{ChildCluster, nodes};
-use crate::cluster_state::upgrade_journal;
+use crate::cluster_state::lock;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
@@ -45,7 +44,7 @@ pub async fn machines_with_version_skew(
         .filter(|m| m.metadata.deletion_timestamp.is_none())
         .filter(|m| worker_version::needs_replacement(desired, reported, kubelet(m)))
         .collect();
-    if candidates.is_empty() || upgrade_journal::is_locked(&ctx.client, cluster).await? {
+    if candidates.is_empty() || lock::is_locked(&ctx.client, cluster).await? {
         return none;
     }
     // An error stays in the status of the cluster. It does not prevent the pool from reporting its machines.

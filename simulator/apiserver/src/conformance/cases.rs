@@ -9,7 +9,6 @@ use super::calls::{RecordingClient, TestRequest};
 
 macro_rules! cases {
     ($($function:ident),+ $(,)?) => {
-        /// All conformance cases.
         pub const CASES: &[Case] = &[$(Case {
             name: concat!("calibration-", stringify!($function)),
             recorded: include_str!(concat!("../../recordings/", stringify!($function), ".txt")),

@@ -10,11 +10,10 @@
 mod calls;
 mod cases;
 
-pub use calls::{Answer, RecordingClient};
-pub use cases::CASES;
-
 use std::fmt::Write as _;
 
+pub use calls::{Answer, RecordingClient};
+pub use cases::CASES;
 use futures::future::BoxFuture;
 use kube::Client;
 
@@ -33,7 +32,6 @@ pub struct Case {
 /// An accepted difference between the in-memory server and kube-apiserver.
 #[derive(Debug, Clone, Copy)]
 pub struct KnownDifference {
-    /// Name of the case.
     pub case: &'static str,
     /// The request, as the first line of its recorded response shows it.
     pub request: &'static str,

@@ -62,7 +62,6 @@ impl Propagation {
     }
 }
 
-/// The state of an object's owner.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Owner {
     Exists,

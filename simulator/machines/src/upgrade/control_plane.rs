@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{CONNECT_TIMEOUT, JobRun, REPLACE_TIMEOUT, SimulatedMachines, UpgradeJob};
 use crate::cluster;
-use crate::control_plane::Manifests;
+use crate::manifests::Manifests;
 
 impl SimulatedMachines {
     /// Returns the time until the manifests are replaced, and the remaining time of the job.

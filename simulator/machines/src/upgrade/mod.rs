@@ -3,7 +3,6 @@
 //! A job is a sequence of steps with delays between them. It continues only while its systemd unit runs: the remaining
 //! steps of a stopped job do not happen. The kubelet's reaction to changed manifests is independent of the job.
 
-mod artifacts;
 mod control_plane;
 mod nodes;
 mod prepare;
@@ -14,16 +13,13 @@ mod script;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use script::Script;
 use seedbed_kubeadm::upgrade::UpgradeJob;
 use seedbed_simulated_apiserver::Store;
 
-use crate::control_plane::Manifests;
-use crate::machines::{Boot, Disk, SimulatedMachines};
-pub use artifacts::Leftover;
-use artifacts::SavedControlPlane;
-pub(crate) use artifacts::UpgradeArtifacts;
-pub use restore::Restored;
-pub(crate) use script::Script;
+use crate::manifests::Manifests;
+use crate::state::{Boot, Disk, SimulatedMachines};
+use crate::upgrade_artifacts::{Leftover, SavedControlPlane};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_mins(5);
@@ -91,7 +87,6 @@ impl SimulatedMachines {
         done.flatten()
     }
 
-    /// Continues the job after a delay.
     fn continue_after(&self, run: &Arc<JobRun>, delay: Duration, next: NextStep) {
         let run = run.clone();
         self.after(delay, move |machines| {

@@ -1,27 +1,13 @@
 //! Upgrade jobs that restore a cluster from its snapshot.
 
-use std::net::Ipv4Addr;
 use std::sync::Arc;
-
-use jiff::Timestamp;
 
 use super::{JobRun, SimulatedMachines};
 use crate::cluster;
-use crate::machines::{Boot, Disk};
+use crate::state::{Boot, Disk, Restored};
 
 /// How much a restore raises the resourceVersion above that of the snapshot.
 const BUMP: u64 = 1_000_000_000;
-
-/// A restore of a cluster, which lost all writes between these two times.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Restored {
-    /// Address of the API server.
-    pub address: Ipv4Addr,
-    /// Time of the snapshot.
-    pub taken: Timestamp,
-    /// Time of the restore.
-    pub restored: Timestamp,
-}
 
 impl SimulatedMachines {
     /// Returns all restores so far.

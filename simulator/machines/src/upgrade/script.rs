@@ -21,7 +21,6 @@ pub(crate) struct Script {
     pub(super) serial: String,
     /// Tokens of earlier attempts that the job stops.
     pub(crate) stop: Vec<String>,
-    /// The new `ClusterConfiguration`, if the job has one.
     pub(super) configuration: Option<String>,
 }
 
@@ -40,7 +39,7 @@ impl Script {
             .find(|file| file.path == format!("{work}/cluster-configuration.yaml"))
             .map(|file| String::from_utf8_lossy(&file.content).into_owned());
         Some(Self {
-            job: job_by_name(value("job")?)?,
+            job: value("job")?.parse().ok()?,
             upgrade: value("upgrade")?.to_owned(),
             from: text("from"),
             to: text("to"),
@@ -52,10 +51,6 @@ impl Script {
             configuration,
         })
     }
-}
-
-fn job_by_name(name: &str) -> Option<UpgradeJob> {
-    UpgradeJob::ALL.into_iter().find(|job| job.name() == name)
 }
 
 /// Parses a line `name='value'`.

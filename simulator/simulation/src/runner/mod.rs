@@ -5,6 +5,7 @@
 #![allow(clippy::print_stdout, reason = "this program prints its results")]
 
 mod batch;
+mod process;
 mod shrink;
 mod single;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use super::batch::{RunResult, command, output, simulate};
+use super::process::{RunResult, command, output, simulate};
 use super::single::SingleRun;
 
 /// Time limit for shrinking one failure.

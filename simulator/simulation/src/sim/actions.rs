@@ -22,16 +22,13 @@ impl SimulationRun {
     /// Performs an action and logs it.
     pub(crate) fn perform(&mut self, action: &Action) {
         self.env.note(&format!("--- {action:?}"));
-        self.perform_user_action(action);
-        self.perform_operator_action(action);
-        self.perform_call_action(action);
-        self.perform_host_action(action);
+        self.execute(action);
         self.invariants.check_user_changes();
     }
 
     /// Ignores errors, because the API server may reject an action. Users see the rejection.
     #[allow(clippy::too_many_lines, reason = "one arm for each action")]
-    fn perform_user_action(&mut self, action: &Action) {
+    fn execute(&mut self, action: &Action) {
         let env = &self.env;
         match action {
             Action::CreateCluster(cluster, host) => {
@@ -156,7 +153,92 @@ impl SimulationRun {
                 self.create_child_object(CLUSTERS[*cluster], *number);
             }
             Action::RunPods(cluster, number) => self.run_pods(CLUSTERS[*cluster], *number),
-            _ => {}
+            Action::KillOperator => {
+                if let Some(operator) = self.operators.first() {
+                    operator.kill();
+                }
+            }
+            Action::StartOperator if self.env.settings().election && self.operators.len() < 3 => {
+                let another = self.env.start_operator();
+                self.operators.push(another);
+            }
+            Action::StopOperator => {
+                if let Some(operator) = self.operators.first() {
+                    operator.ask_to_stop();
+                }
+            }
+            Action::SuspendOperator(time) => {
+                if let Some(operator) = self.operators.first() {
+                    operator.suspend();
+                    self.schedule_recovery(*time, Recovery::ResumeOperator(operator.name().to_owned()));
+                }
+            }
+            Action::SetClock(seconds) => {
+                self.invariants.set_clocks_differ();
+                for operator in &self.operators {
+                    operator.set_clock_ahead(SignedDuration::from_secs(*seconds));
+                }
+            }
+            Action::AddFaultRule(rule) => self.fault_injector.add_rule(rule.clone()),
+            Action::RefuseCalls(calls, code, time) => self.fault_injector.refuse(calls.clone(), *code, *time),
+            Action::DelayWatches(kind, time) => self.fault_injector.delay_watches(kind, *time),
+            Action::BreakWatches(kind) => self.fault_injector.break_watches(kind),
+            Action::CompactHistory => self.env.api().with(seedbed_simulated_apiserver::Store::compact),
+            Action::CreateForeignResource(which, cluster) => {
+                self.create_foreign_resource(*which, CLUSTERS[*cluster]);
+            }
+            Action::DisconnectHost(which, time) => {
+                let name = self.nth_host(*which).0.clone();
+                self.env.set_disconnected(&name, true);
+                self.schedule_recovery(*time, Recovery::ReconnectHost(name));
+            }
+            Action::RebootHost(which, networks) => self.nth_host(*which).1.simulated.reboot(*networks),
+            Action::CutPower(which) => {
+                self.with_domain(*which, |host, domain| host.simulated.cut_power(domain));
+            }
+            Action::LoseMachine(which) => {
+                let machine = self.nth_machine(*which).and_then(|name| self.env.get("DevMachine", &name));
+                if let Some(machine) = machine.filter(|m| m["status"]["bootstrap"]["phase"] == "Succeeded") {
+                    self.env.note(&format!("    machine {}", machine["metadata"]["name"]));
+                    self.invariants.set_lost(uid(&machine));
+                    self.env.lose_machine(&machine);
+                }
+            }
+            Action::CrashMachine(which) => {
+                self.with_domain(*which, |host, domain| host.simulated.crash(domain));
+            }
+            Action::SuspendMachine(which, time) => {
+                self.with_domain(*which, |host, domain| host.simulated.set_suspended(domain, true));
+                self.schedule_domain_recovery(*which, *time, Recovery::ResumeMachine);
+            }
+            Action::StopAgent(which, time) => {
+                self.with_domain(*which, |host, domain| host.machines.set_agent_unresponsive(domain, true));
+                self.schedule_domain_recovery(*which, *time, Recovery::StartAgent);
+            }
+            Action::IsolateMachine(which, time) => {
+                self.with_domain(*which, |host, domain| host.machines.set_isolated(domain, true));
+                self.schedule_domain_recovery(*which, *time, Recovery::ReconnectMachine);
+            }
+            Action::PartitionCluster(cluster, time) => {
+                let found = self.env.get("DevCluster", CLUSTERS[*cluster]);
+                if let Some(address) = found.as_ref().and_then(super::api_address) {
+                    self.env.set_partitioned(address, true);
+                    self.schedule_recovery(*time, Recovery::ReconnectCluster(address));
+                }
+            }
+            Action::FillStoragePool(which, time) => {
+                let (name, host) = self.nth_host(*which);
+                host.simulated.set_pool_full(true);
+                let name = name.clone();
+                self.schedule_recovery(*time, Recovery::EmptyStoragePool(name));
+            }
+            Action::FailJobs(which, times, failure) => {
+                self.with_domain(*which, |host, domain| {
+                    host.machines.fail_jobs(domain, *times, *failure);
+                });
+            }
+            // Those whose condition above does not hold.
+            Action::ResizeControlPlane(..) | Action::DeleteNamespace | Action::StartOperator => {}
         }
     }
 
@@ -243,7 +325,6 @@ impl SimulationRun {
         }
     }
 
-    /// Returns the committed upgrades of a cluster.
     fn committed_upgrades(&self, cluster: &str) -> impl Iterator<Item = Value> {
         let is_committed = move |upgrade: &Value| {
             upgrade["spec"]["clusterRef"]["name"] == cluster && upgrade["status"]["rollbackPossible"] == "No"
@@ -307,108 +388,6 @@ impl SimulationRun {
         if made.is_some() {
             let uid = path(&object, &["metadata", "uid"]).unwrap_or_default().to_owned();
             self.user_objects.push(UserObject { cluster: uid, name, at: now });
-        }
-    }
-
-    fn perform_operator_action(&mut self, action: &Action) {
-        match action {
-            Action::KillOperator => {
-                if let Some(operator) = self.operators.first() {
-                    operator.kill();
-                }
-            }
-            Action::StartOperator if self.env.settings().election && self.operators.len() < 3 => {
-                let another = self.env.start_operator();
-                self.operators.push(another);
-            }
-            Action::StopOperator => {
-                if let Some(operator) = self.operators.first() {
-                    operator.ask_to_stop();
-                }
-            }
-            Action::SuspendOperator(time) => {
-                if let Some(operator) = self.operators.first() {
-                    operator.suspend();
-                    self.schedule_recovery(*time, Recovery::ResumeOperator(operator.name().to_owned()));
-                }
-            }
-            Action::SetClock(seconds) => {
-                self.invariants.set_clocks_differ();
-                for operator in &self.operators {
-                    operator.set_clock_ahead(SignedDuration::from_secs(*seconds));
-                }
-            }
-            _ => {}
-        }
-    }
-
-    fn perform_call_action(&mut self, action: &Action) {
-        match action {
-            Action::AddFaultRule(rule) => self.fault_injector.add_rule(rule.clone()),
-            Action::RefuseCalls(calls, code, time) => self.fault_injector.refuse(calls.clone(), *code, *time),
-            Action::DelayWatches(kind, time) => self.fault_injector.delay_watches(kind, *time),
-            Action::BreakWatches(kind) => self.fault_injector.break_watches(kind),
-            Action::CompactHistory => self.env.api().with(seedbed_simulated_apiserver::Store::compact),
-            _ => {}
-        }
-    }
-
-    fn perform_host_action(&mut self, action: &Action) {
-        match action {
-            Action::CreateForeignResource(which, cluster) => {
-                self.create_foreign_resource(*which, CLUSTERS[*cluster]);
-            }
-            Action::DisconnectHost(which, time) => {
-                let name = self.nth_host(*which).0.clone();
-                self.env.set_disconnected(&name, true);
-                self.schedule_recovery(*time, Recovery::ReconnectHost(name));
-            }
-            Action::RebootHost(which, networks) => self.nth_host(*which).1.simulated.reboot(*networks),
-            Action::CutPower(which) => {
-                self.with_domain(*which, |host, domain| host.simulated.cut_power(domain));
-            }
-            Action::LoseMachine(which) => {
-                let machine = self.nth_machine(*which).and_then(|name| self.env.get("DevMachine", &name));
-                if let Some(machine) = machine.filter(|m| m["status"]["bootstrap"]["phase"] == "Succeeded") {
-                    self.env.note(&format!("    machine {}", machine["metadata"]["name"]));
-                    self.invariants.set_lost(uid(&machine));
-                    crate::harness::lose_machine(&self.env, &machine);
-                }
-            }
-            Action::CrashMachine(which) => {
-                self.with_domain(*which, |host, domain| host.simulated.crash(domain));
-            }
-            Action::SuspendMachine(which, time) => {
-                self.with_domain(*which, |host, domain| host.simulated.set_suspended(domain, true));
-                self.schedule_domain_recovery(*which, *time, Recovery::ResumeMachine);
-            }
-            Action::StopAgent(which, time) => {
-                self.with_domain(*which, |host, domain| host.machines.set_agent_unresponsive(domain, true));
-                self.schedule_domain_recovery(*which, *time, Recovery::StartAgent);
-            }
-            Action::IsolateMachine(which, time) => {
-                self.with_domain(*which, |host, domain| host.machines.set_isolated(domain, true));
-                self.schedule_domain_recovery(*which, *time, Recovery::ReconnectMachine);
-            }
-            Action::PartitionCluster(cluster, time) => {
-                let found = self.env.get("DevCluster", CLUSTERS[*cluster]);
-                if let Some(address) = found.as_ref().and_then(super::api_address) {
-                    self.env.set_partitioned(address, true);
-                    self.schedule_recovery(*time, Recovery::ReconnectCluster(address));
-                }
-            }
-            Action::FillStoragePool(which, time) => {
-                let (name, host) = self.nth_host(*which);
-                host.simulated.set_pool_full(true);
-                let name = name.clone();
-                self.schedule_recovery(*time, Recovery::EmptyStoragePool(name));
-            }
-            Action::FailJobs(which, times, failure) => {
-                self.with_domain(*which, |host, domain| {
-                    host.machines.fail_jobs(domain, *times, *failure);
-                });
-            }
-            _ => {}
         }
     }
 

@@ -13,7 +13,6 @@ use super::{NEWER, SimulationRun, UserObject, normalized_state};
 use crate::environment::condition;
 use crate::{Environment, PassThrough, other_seed};
 
-/// Timeout for convergence.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_mins(280);
 /// Interval between checks, and between actions of the user.
 const CHECK_INTERVAL: Duration = Duration::from_mins(1);
@@ -183,7 +182,6 @@ impl SimulationRun {
         Ok(())
     }
 
-    /// Returns the restores of a cluster.
     fn restores_of(&self, cluster: &Value) -> impl Iterator<Item = Restored> {
         let address = super::api_address(cluster);
         let hosts = self.env.hosts().values();

@@ -1,9 +1,11 @@
 //! Injects the faults of a schedule into calls and watches, and runs the invariant checks for each call.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
+use seedbed_hypervisor::Verb;
 use tokio::time::Instant;
 
 use super::fault_rules::{CallMatcher, FaultRule};
@@ -96,7 +98,7 @@ impl FaultInjector {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -209,7 +211,7 @@ impl Interceptor for FaultInjector {
     }
 
     fn after_call(&self, call: &Call, answer: &str) {
-        if call.changes && call.verb != "agent_command" && !call.object.contains("/leases") {
+        if call.changes && call.host_verb != Some(Verb::AgentCommand) && !call.object.contains("/leases") {
             self.lock().changes += 1;
         }
         if let Some(invariants) = self.invariants.get() {

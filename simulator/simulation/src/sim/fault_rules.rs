@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use seedbed_hypervisor::Verb;
+use strum::VariantArray as _;
+
 use crate::Rng;
 use crate::call::{Boundary, Call, CallOutcome, InjectedError};
 
@@ -43,7 +46,7 @@ pub(crate) enum CallMatcher {
     /// Status updates.
     Status,
     /// A method of the hypervisor.
-    HostMethod(&'static str),
+    HostMethod(Verb),
     /// All calls for the leader election lease.
     Lease,
 }
@@ -67,7 +70,6 @@ impl Target {
 }
 
 impl CallMatcher {
-    /// Returns a random kind that the operator watches.
     pub(crate) fn random_watched_kind(rng: &mut Rng) -> &'static str {
         rng.choose(&WATCHED_KINDS).copied().unwrap_or(WATCHED_KINDS[0])
     }
@@ -85,12 +87,11 @@ impl CallMatcher {
             5 => Self::Write("configmaps", rng.choose(&["POST", "PUT"]).copied().unwrap_or("PUT")),
             6 => Self::Write("secrets", rng.choose(&["POST", "DELETE"]).copied().unwrap_or("POST")),
             7 => Self::Status,
-            8..=10 => match rng.choose(&HOST_METHODS).copied().unwrap_or("define_domain") {
-                "detach_disk" => Self::HostMethod(
-                    rng.derive("disk").choose(&SNAPSHOT_METHODS).copied().unwrap_or("detach_disk"),
-                ),
-                verb => Self::HostMethod(verb),
-            },
+            8..=10 => {
+                // Most calls are commands in guests.
+                let verbs = [Verb::VARIANTS, &[Verb::AgentCommand]].concat();
+                Self::HostMethod(rng.choose(&verbs).copied().unwrap_or(Verb::AgentCommand))
+            }
             _ => Self::Lease,
         }
     }
@@ -111,14 +112,16 @@ impl CallMatcher {
         let target = Target::of(&call.boundary);
         let lease = call.object.contains("/leases/");
         match self {
-            Self::Change(of) => *of == target && call.changes && !lease && call.verb != "agent_command",
+            Self::Change(of) => {
+                *of == target && call.changes && !lease && call.host_verb != Some(Verb::AgentCommand)
+            }
             Self::Read(of) => *of == target && !call.changes && !lease && call.verb != "WATCH",
             Self::Resource(kind) => {
                 target == Target::Seed && call.object.split('/').any(|word| word == *kind)
             }
             Self::Write(kind, verb) => call.verb == *verb && Self::Resource(kind).matches(call),
             Self::Status => target == Target::Seed && call.changes && call.object.ends_with("/status"),
-            Self::HostMethod(verb) => target == Target::Host && call.verb == *verb,
+            Self::HostMethod(verb) => call.host_verb == Some(*verb),
             Self::Lease => lease,
         }
     }
@@ -135,36 +138,6 @@ impl CallMatcher {
         !matches!(self, Self::Read(_))
     }
 }
-
-const HOST_METHODS: [&str; 23] = [
-    "ensure_network",
-    "reserve_address",
-    "release_address",
-    "delete_network",
-    "create_volume",
-    "upload_volume",
-    "delete_volume",
-    "define_domain",
-    "start_domain",
-    "destroy_domain",
-    "undefine_domain",
-    "disown_domain",
-    "attach_disk",
-    "detach_disk",
-    "agent_command",
-    "agent_command",
-    "inventory",
-    "domain",
-    "network",
-    "shutdown_domain",
-    "suspend_domain",
-    "resize_domain",
-    "set_link",
-];
-
-/// Methods that only upgrades call.
-const SNAPSHOT_METHODS: [&str; 4] =
-    ["detach_disk", "create_snapshot", "commit_snapshot", "revert_to_snapshot"];
 
 /// Makes the next matching calls fail, after some have succeeded.
 #[derive(Debug, Clone)]

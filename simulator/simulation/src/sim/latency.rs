@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use seedbed_hypervisor::Verb;
+
 use super::fault_rules::WATCHED_KINDS;
 use crate::Rng;
 use crate::call::{Boundary, Call, CallOutcome, InjectedError};
@@ -72,7 +74,7 @@ impl LatencyProfile {
             return None;
         }
         let error = match (&call.boundary, rng.below(5)) {
-            (Boundary::Host(_), 0) if call.verb != "agent_command" => InjectedError::Status(0),
+            (Boundary::Host(_), 0) if call.host_verb != Some(Verb::AgentCommand) => InjectedError::Status(0),
             (Boundary::Host(_), _) | (_, 0) => InjectedError::Unreachable,
             (_, 1) => InjectedError::Status(500),
             (_, 2) => InjectedError::Status(429),

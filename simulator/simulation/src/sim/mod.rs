@@ -16,17 +16,17 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use actions::Recovery;
+use fault_injector::FaultInjector;
+use invariants::InvariantChecker;
+use queries::path;
+pub use schedule::Schedule;
 use seedbed_simulated_apiserver::ApiServer;
 use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::logs::Logs;
 use crate::{Environment, Operator, Rng, Settings};
-use actions::Recovery;
-use fault_injector::FaultInjector;
-use invariants::InvariantChecker;
-use queries::path;
-pub use schedule::Schedule;
 
 const VERSION: &str = "v1.35.4";
 /// Target version of upgrades.
@@ -51,7 +51,6 @@ pub(crate) struct SimulationRun {
     rng: Rng,
 }
 
-/// An object that a user created in a child cluster.
 struct UserObject {
     /// UID of the cluster.
     cluster: String,
@@ -153,7 +152,6 @@ impl SimulationRun {
     }
 }
 
-/// Returns the address of a cluster's API server.
 pub(crate) fn api_address(cluster: &Value) -> Option<Ipv4Addr> {
     let endpoint = path(cluster, &["status", "controlPlaneEndpoint"])?;
     endpoint.trim_end_matches(":6443").parse().ok()

@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use seedbed_hypervisor::{DomainInfo, Inventory, Owner, PowerState};
 use seedbed_simulated_apiserver::{Selector, Store};
 use serde_json::Value;
 
@@ -16,7 +17,6 @@ impl<'a> Objects<'a> {
         self.by_plural(&format!("{}s", kind.to_lowercase()))
     }
 
-    /// Lists the objects of a kind, by its plural name.
     pub(crate) fn by_plural(&self, plural: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
         let kind = self.0.kinds().by_plural(plural);
         kind.into_iter().flat_map(|kind| self.0.list(kind, "", &EVERYTHING))
@@ -33,7 +33,6 @@ impl<'a> Objects<'a> {
     }
 }
 
-/// Returns the text at a path.
 pub(crate) fn path<'a>(object: &'a Value, words: &[&str]) -> Option<&'a str> {
     words.iter().try_fold(object, |value, word| value.get(word))?.as_str()
 }
@@ -47,4 +46,10 @@ pub(crate) fn owner(object: &Value, kind: &str) -> Option<String> {
     let references = object["metadata"]["ownerReferences"].as_array()?;
     let owner = references.iter().find(|owner| owner["kind"] == kind)?;
     owner["uid"].as_str().map(str::to_owned)
+}
+
+pub(crate) fn running_domain<'a>(hosts: &'a [Inventory], machine_uid: &str) -> Option<&'a DomainInfo> {
+    let is_its = |owner: &Owner| owner.machine_uid.as_deref() == Some(machine_uid);
+    let mut domains = hosts.iter().flat_map(|host| &host.domains);
+    domains.find(|d| d.power == PowerState::Running && d.owner.as_ref().is_some_and(is_its))
 }

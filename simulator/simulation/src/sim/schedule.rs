@@ -20,7 +20,6 @@ pub(crate) const POOLS: [(&str, &str); 4] = [("a-w", "a"), ("b-w", "b"), ("c-w",
 #[derive(Debug, Clone)]
 #[allow(clippy::struct_excessive_bools, reason = "the properties of an environment are independent")]
 pub struct Schedule {
-    /// Number of hosts.
     pub(crate) hosts: usize,
     /// True if operator instances elect a leader.
     pub(crate) election: bool,
@@ -51,7 +50,6 @@ pub(crate) struct ScheduledAction {
 pub(crate) enum Action {
     /// Creates a cluster on the selected host.
     CreateCluster(usize, u64),
-    /// Creates a node pool.
     CreatePool(usize, u64),
     ScalePool(usize, u64),
     /// Sets the memory of the pool's machines in GiB, and a disk size that follows from it.
@@ -91,7 +89,6 @@ pub(crate) enum Action {
     ClearStatus(usize, u64),
     /// Deletes the statuses of a cluster and of all objects that belong to it.
     ClearAllStatuses(usize),
-    /// Deletes the upgrade journal of a cluster.
     DeleteJournal(usize),
     DeleteMachine(u64),
     /// Sets the power state in the spec of a machine.
@@ -100,7 +97,6 @@ pub(crate) enum Action {
     SetNetwork(u64, &'static str),
     /// Requests a restart of a machine: a power cut if true, otherwise with a shutdown.
     RestartMachine(u64, bool),
-    /// Deletes the namespace with all clusters.
     DeleteNamespace,
     /// Deletes the Secret of a cluster with this suffix.
     DeleteSecret(usize, &'static str),

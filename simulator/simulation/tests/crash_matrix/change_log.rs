@@ -6,7 +6,6 @@ use seedbed_simulated_apiserver::{Change, Event, Store};
 use seedbed_simulation::{Boundary, Call, Environment};
 use serde_json::Value;
 
-/// The changes on hosts.
 #[derive(Default)]
 pub struct ChangeLog {
     before: Option<Inventory>,
@@ -14,12 +13,10 @@ pub struct ChangeLog {
 }
 
 impl ChangeLog {
-    /// Called before a call to a host.
     pub fn before(&mut self, env: &Environment, call: &Call) {
         self.before = contents(env, call);
     }
 
-    /// Called after a call to a host.
     pub fn after(&mut self, env: &Environment, call: &Call) {
         let (before, after) = (self.before.take(), contents(env, call));
         if before != after {

@@ -1,8 +1,9 @@
 //! Kills the operator at a point of an effect.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::{Mutex, MutexGuard};
 use seedbed_simulation::{Call, CallBehavior, CallOutcome, Environment, Interceptor};
 
 use crate::change_log::ChangeLog;
@@ -24,7 +25,6 @@ pub enum CrashPoint {
 /// A crash during the first execution of an effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Crash {
-    /// Kind and name of the effect.
     pub effect: String,
     /// When the operator is killed.
     pub point: CrashPoint,
@@ -72,13 +72,12 @@ impl CrashInjector {
         self.lock().calls.clone()
     }
 
-    /// Returns the changes on hosts.
     pub fn change_log(&self) -> Vec<String> {
         self.lock().change_log.lines()
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn outcome(&self, call: &Call, state: &mut State) -> CallOutcome {

@@ -18,12 +18,10 @@ const TIMEOUT: Duration = Duration::from_mins(20);
 /// Time until a killed operator is restarted.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
-/// Result of a run.
 #[derive(Debug)]
 pub struct Report {
     /// The condition that was not met in time, if any.
     pub problem: Option<String>,
-    /// True if the operator was killed.
     pub killed: bool,
     /// The completed effects.
     pub reached: BTreeSet<String>,
@@ -101,7 +99,6 @@ impl ScenarioRun {
     }
 }
 
-/// Runs a scenario.
 pub fn run(scenario: &Scenario, crash: Option<Crash>) -> Report {
     let _followed = effect_tracker::track();
     run_in_virtual_time(perform(scenario, crash))

@@ -9,7 +9,7 @@ use seedbed_hypervisor::{Hypervisor, Reservation};
 use seedbed_simulated_apiserver::{Selector, Subresource};
 use seedbed_simulated_machines::Failure;
 use seedbed_simulation::harness::{
-    child_api, create_in_child, has_no_finalizers, is_ready, list_in_child, lose_machine, phase, reason,
+    child_api, create_in_child, has_no_finalizers, is_ready, list_in_child, phase, reason,
 };
 use seedbed_simulation::objects::{cluster, cluster_upgrade, job_check, pool, release};
 use seedbed_simulation::{Environment, NAMESPACE, Settings};
@@ -27,15 +27,12 @@ const NODE_CIDR: &str = "10.64.0.0/24";
 
 /// A sequence of user actions and faults.
 pub struct Scenario {
-    /// Name of the scenario.
     pub name: &'static str,
     /// Changes the configuration of the environment.
     pub prepare: fn(&mut Settings),
-    /// Performs the scenario.
     pub perform: for<'a> fn(&'a mut ScenarioRun) -> LocalBoxFuture<'a, ()>,
 }
 
-/// Creates a cluster.
 pub const CREATE: Scenario =
     Scenario { name: "create", prepare: |_| {}, perform: |run| create(run).boxed_local() };
 
@@ -50,7 +47,6 @@ pub const DUPLICATE_NODE_CIDR: Scenario = Scenario {
 pub const SCALE_DOWN: Scenario =
     Scenario { name: "scale down", prepare: |_| {}, perform: |run| scale_down(run).boxed_local() };
 
-/// Deletes a cluster.
 pub const DELETE: Scenario =
     Scenario { name: "delete", prepare: |_| {}, perform: |run| delete(run).boxed_local() };
 
@@ -309,7 +305,7 @@ async fn lost_quorum(run: &mut ScenarioRun) {
     patch_spec(run, "DevCluster", "demo", &json!({"controlPlane": {"replicas": 3}}));
     until_ready(run, 4).await;
     for name in ["demo-cp-0", "demo-cp-2"] {
-        lose_machine(&run.env, &run.env.get("DevMachine", name).unwrap());
+        run.env.lose_machine(&run.env.get("DevMachine", name).unwrap());
     }
     run.until("reported", async |env| reason(env, "DevCluster", "demo", "Stalled") == "EtcdQuorumLost").await;
     patch_spec(run, "DevCluster", "demo", &json!({"controlPlane": {"recoverFrom": "demo-cp-1"}}));
@@ -510,7 +506,6 @@ fn patch_spec(run: &mut ScenarioRun, kind: &str, name: &str, spec: &Value) {
     }
 }
 
-/// Creates a pod on each node.
 fn run_pods(env: &Environment, nodes: &[&str]) {
     let Some(api) = child_api(env) else { return };
     let now = env.now();

@@ -2,7 +2,7 @@
 
 use seedbed_simulated_machines::Failure;
 use seedbed_simulation::Operator;
-use seedbed_simulation::harness::{lose_machine, phase};
+use seedbed_simulation::harness::phase;
 use seedbed_simulation::objects::{cluster_upgrade, release};
 
 use super::*;
@@ -51,7 +51,7 @@ async fn lost_machines_are_replaced() {
     let (env, _operator) = cluster_of(3).await;
     let before = uids(&env);
     for name in ["demo-cp-0", "demo-workers-0"] {
-        lose_machine(&env, &env.get("DevMachine", name).unwrap());
+        env.lose_machine(&env.get("DevMachine", name).unwrap());
     }
     settle(&env).await;
     assert_eq!(replaced(&env, &before), 2);
@@ -64,7 +64,7 @@ async fn upgrade_continues_without_a_lost_control_plane() {
     env.create(release(NEXT_VERSION)).unwrap();
     env.create(cluster_upgrade("next", "demo", NEXT_VERSION)).unwrap();
     until(&env, "started", async |env| phase(env, "next") == "ControlPlane").await;
-    lose_machine(&env, &env.get("DevMachine", "demo-cp-2").unwrap());
+    env.lose_machine(&env.get("DevMachine", "demo-cp-2").unwrap());
     until(&env, "upgraded", async |env| phase(env, "next") == "Done").await;
     settle(&env).await;
     assert_eq!(replaced(&env, &before), 1);
@@ -118,7 +118,7 @@ async fn machine_that_lost_only_its_domain_stays() {
 async fn only_control_plane_gets_no_empty_disk() {
     let (env, _operator) = cluster_of(1).await;
     let (before, boots) = (uids(&env), env.boot_count());
-    lose_machine(&env, &env.get("DevMachine", "demo-cp-0").unwrap());
+    env.lose_machine(&env.get("DevMachine", "demo-cp-0").unwrap());
     sleep(Duration::from_mins(15)).await;
     assert_eq!(reason(&env, "DevCluster", "demo", "Stalled"), "MachineLost");
     assert_eq!((uids(&env), env.boot_count()), (before, boots));

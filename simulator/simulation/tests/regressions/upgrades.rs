@@ -5,7 +5,6 @@ use seedbed_simulation::objects::{cluster_upgrade, release};
 
 use super::*;
 
-/// Creates a cluster with workers, and an upgrade for it.
 async fn started(env: &Environment, workers: u64) {
     env.create(release(NEXT_VERSION)).unwrap();
     ready_with(env, workers).await;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use seedbed_simulated_machines::Failure;
+pub use seedbed_simulation::harness::{NEXT_VERSION as NEW, VERSION as OLD};
 use seedbed_simulation::harness::{
     child_address, condition, create_in_child, environment, get_in_child, has_no_finalizers, is_ready,
     list_in_child, phase, until_within,
@@ -11,8 +12,6 @@ use seedbed_simulation::objects::{cluster, cluster_upgrade, pool, release};
 use seedbed_simulation::{Environment, Operator};
 use serde_json::{Value, json};
 use tokio::time::sleep;
-
-pub use seedbed_simulation::harness::{NEXT_VERSION as NEW, VERSION as OLD};
 
 /// A fault during a phase of an upgrade.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +28,6 @@ pub enum Fault {
     FailsLate,
     /// The next job on each machine hangs.
     Hangs,
-    /// The operator is killed.
     OperatorKilled,
     /// All machines lose power.
     PowerCut,
@@ -43,7 +41,6 @@ pub enum Fault {
     ChildCut,
     /// A user cancels the upgrade.
     Cancelled,
-    /// A user deletes the upgrade.
     Deleted,
     /// A user creates another upgrade.
     Second,
@@ -60,7 +57,6 @@ pub enum Fault {
 pub struct Run {
     pub env: Environment,
     pub operator: Option<Operator>,
-    /// Name of the upgrade.
     pub name: String,
     pub control_planes: usize,
     pub workers: u64,
@@ -137,7 +133,6 @@ impl Run {
         all.iter().map(|m| format!("default.{}", m["metadata"]["name"].as_str().unwrap())).collect()
     }
 
-    /// Injects a fault.
     pub async fn inject(&mut self, fault: Fault) {
         let host = self.env.host();
         let fail = |times, failure| {

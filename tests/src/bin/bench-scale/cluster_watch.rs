@@ -30,7 +30,6 @@ pub struct ClusterWatch {
 const TIMEOUT: Duration = Duration::from_mins(20);
 
 impl ClusterWatch {
-    /// Starts the watch.
     pub async fn start(api: Api<DynamicObject>) -> Self {
         let clusters = Arc::new(Mutex::new(HashMap::new()));
         let (notify, changed) = watch::channel(0);
@@ -52,12 +51,10 @@ impl ClusterWatch {
         Self { clusters, changed }
     }
 
-    /// Returns the number of existing clusters.
     pub fn count(&self) -> usize {
         self.clusters.lock().unwrap().len()
     }
 
-    /// Returns the times of a cluster.
     pub fn times(&self, key: &str) -> ClusterTimes {
         self.clusters.lock().unwrap().get(key).copied().unwrap_or_default()
     }

@@ -22,7 +22,6 @@ use crate::log;
 use crate::processes::{self, CpuTime};
 use crate::requests::{AuditLogReader, Requests};
 
-/// The number of namespaces for the clusters.
 const NAMESPACES: usize = 10;
 /// The number of parallel requests that create or delete objects.
 const PARALLEL_REQUESTS: usize = 16;
@@ -32,7 +31,6 @@ const CLUSTERS_PER_HOST: usize = 50;
 /// The size of the measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct Sizes {
-    /// The number of clusters.
     pub clusters: usize,
     /// The number of workers per cluster.
     pub workers: usize,
@@ -41,7 +39,6 @@ pub struct Sizes {
 }
 
 impl Sizes {
-    /// Returns the number of hosts.
     pub fn hosts(self) -> usize {
         match self.hosts {
             0 => self.clusters.div_ceil(CLUSTERS_PER_HOST).max(1),
@@ -52,13 +49,10 @@ impl Sizes {
 
 /// The peak memory of processes, in bytes.
 pub struct PeakMemory {
-    /// The operator.
     pub operator: u64,
-    /// The simulator.
     pub simulator: u64,
 }
 
-/// A seed cluster with simulated hosts.
 pub struct Benchmark {
     /// The size of the measurement.
     pub sizes: Sizes,
@@ -68,7 +62,6 @@ pub struct Benchmark {
 }
 
 impl Benchmark {
-    /// Starts a new instance.
     pub fn start(out: &Path, sizes: Sizes) -> Self {
         let own = std::env::current_exe().unwrap();
         let program = |name: &str| {
@@ -172,7 +165,6 @@ impl Benchmark {
         })
     }
 
-    /// Creates all clusters and their pools.
     pub async fn create_all(&self, _: &ClusterWatch) {
         let client = self.client().await;
         let sizes = self.sizes;
@@ -326,7 +318,6 @@ impl Benchmark {
     }
 }
 
-/// Returns the namespace of a cluster.
 pub fn namespace(number: usize) -> String {
     format!("scale-{}", number % NAMESPACES)
 }

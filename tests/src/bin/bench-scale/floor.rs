@@ -13,7 +13,6 @@ use crate::environment::Benchmark;
 use crate::log;
 use crate::requests::Requests;
 
-/// The number of parallel requests.
 const PARALLEL_REQUESTS: usize = 16;
 const NAMESPACE: &str = "floor";
 

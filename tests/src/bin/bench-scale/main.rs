@@ -21,10 +21,9 @@ mod requests;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
-
 use cluster_watch::percentile;
 use environment::{Benchmark, Sizes};
+use serde_json::{Value, json};
 
 /// The duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(90);

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 /// The CPU time of each process since its start, in seconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CpuTime {
-    /// The operator.
     pub operator: f64,
     apiserver: f64,
     etcd: f64,
@@ -16,7 +15,6 @@ pub struct CpuTime {
 }
 
 impl CpuTime {
-    /// Reads the CPU time of an instance's processes.
     pub fn of(instance: &Instance) -> Self {
         // The benchmark stops the operator at the end, so a process may be missing.
         let running = |unit: &str| instance.process(unit).ok().flatten();
@@ -29,7 +27,6 @@ impl CpuTime {
         }
     }
 
-    /// Returns the CPU time since an earlier reading.
     pub fn since(self, earlier: &Self) -> Self {
         Self {
             operator: self.operator - earlier.operator,

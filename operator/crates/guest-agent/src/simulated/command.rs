@@ -10,7 +10,6 @@ use super::SimulatedGuest;
 use crate::job_status::UNIT_STATUS_SCRIPT;
 use crate::start::{CREATE_DIR_COMMAND, START_SCRIPT};
 
-/// The result of a command.
 pub(super) struct ExitStatus {
     pub(super) code: i32,
     pub(super) stdout: String,

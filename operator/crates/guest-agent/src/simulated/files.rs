@@ -11,7 +11,6 @@ use super::SimulatedGuest;
 /// Directories whose content does not survive a reboot.
 const VOLATILE_DIRS: [&str; 3] = ["/run/", "/sys/", "/proc/"];
 
-/// The guest's files by path.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Files(BTreeMap<String, Vec<u8>>);
 

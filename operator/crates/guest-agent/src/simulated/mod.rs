@@ -16,10 +16,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use files::{Files, Open};
 use serde_json::{Value, json};
 
 use crate::GuestFile;
-use files::{Files, Open};
 
 /// The guest's responses about itself.
 #[derive(Debug, Clone)]
@@ -34,12 +34,9 @@ pub struct Identity {
     pub address: Option<IpAddr>,
 }
 
-/// A job that was started in the guest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StartedJob {
-    /// The job's name.
     pub token: String,
-    /// Script of the job.
     pub script: String,
     /// Files of the job outside its own directory.
     pub files: Vec<GuestFile>,
@@ -47,7 +44,6 @@ pub struct StartedJob {
     pub private_files: Vec<GuestFile>,
 }
 
-/// A simulated guest.
 #[derive(Debug, Clone)]
 pub struct SimulatedGuest {
     identity: Identity,

@@ -37,7 +37,6 @@ impl SimulatedGuest {
         self.files.remove_folder(&format!("/run/seedbed/{token}"));
     }
 
-    /// Returns true if the job is running.
     pub fn is_running(&self, token: &str) -> bool {
         self.units.get(token) == Some(&State::Running)
     }

@@ -38,7 +38,6 @@ fn ends(setting: &Setting, exit_code: i32, stdout: &str, stderr: &str) {
     setting.respond("guest-exec-status", &[Ok(json!({"exited": false})), Ok(ended)]);
 }
 
-/// Fails every call to the host.
 struct Failing(HypervisorError);
 
 impl Middleware for Failing {

@@ -13,7 +13,6 @@ pub(super) async fn run(host: &dyn Hypervisor, fixture: &Fixture, report: &mut R
     report.add("running domains share an attached disk", shared.and(removed));
 }
 
-/// Returns the disk that the tests attach.
 fn attached(fixture: &Fixture) -> AttachedDisk {
     AttachedDisk {
         volume: fixture.name("attached"),

@@ -29,9 +29,7 @@ const GUEST_TIMEOUT: Duration = Duration::from_mins(2);
 /// Names and resources that the tests may use on the host.
 #[derive(Debug, Clone)]
 pub struct Fixture {
-    /// Prefix of all names.
     pub prefix: String,
-    /// Type of the domains.
     pub domain_type: DomainType,
     /// Unused address range.
     pub cidr: Ipv4Net,
@@ -49,10 +47,8 @@ pub struct Fixture {
     pub guests_release_disks: bool,
 }
 
-/// A guest image on the host.
 #[derive(Debug, Clone)]
 pub struct GuestImage {
-    /// Volume of the image.
     pub volume: String,
     /// Size in bytes of a disk for the image.
     pub disk_bytes: u64,
@@ -61,7 +57,6 @@ pub struct GuestImage {
 }
 
 impl Fixture {
-    /// Returns the owner for a machine with that number.
     pub fn owner(&self, machine: u8) -> Owner {
         Owner {
             seed_uid: Some(format!("{}-seed", self.prefix)),
@@ -174,7 +169,6 @@ impl fmt::Display for Failure {
 /// Results of the suite.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
-    /// Tests that passed.
     pub passed: Vec<&'static str>,
     /// Tests of features that the backend does not support, with its error.
     pub unsupported: Vec<(&'static str, String)>,

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use seedbed_mutations::mutation;
-
 use super::error::CallError;
 use crate::{AttachedDisk, DomainInfo, DomainSpec, Owner, PowerState};
 
@@ -61,8 +59,6 @@ impl Domain {
     pub(super) fn check_owner(&self, owner: &Owner) -> Result<(), CallError> {
         match self.owner() {
             Some(found) if found.same_machine(owner) => Ok(()),
-            Some(_) if mutation!(SkipUidCheck) => Ok(()),
-            None if mutation!(AdoptUnowned) => Ok(()),
             found => Err(CallError::foreign_owner(format!("domain {}", self.spec.name), found, owner)),
         }
     }

@@ -15,17 +15,18 @@ mod state;
 mod volumes;
 
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use error::CallError;
+use parking_lot::Mutex;
+use state::{Change, State};
 use tokio::sync::broadcast;
 
 use crate::{
     AttachedDisk, DomainInfo, DomainSpec, EventKind, HostEvent, HostInfo, HostRequest, HostResponse,
     Hypervisor, HypervisorError, Inventory, Owner, VolumeInfo,
 };
-use error::CallError;
-use state::{Change, State};
 
 /// Reads a source as an upload does and returns the resulting volume. Discards the content.
 #[cfg(feature = "simulator-client")]
@@ -76,7 +77,6 @@ pub trait GuestRuntime: Send + Sync + 'static {
     fn agent_command(&self, domain: &str, command: &str) -> Result<String, String>;
 }
 
-/// A host that exists only in memory.
 pub struct InMemoryHypervisor {
     state: Mutex<State>,
     guests: Arc<dyn GuestRuntime>,
@@ -236,7 +236,7 @@ impl InMemoryHypervisor {
     /// Changes the state, and then informs the guests and subscribers.
     fn update<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
         let (result, changes) = {
-            let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut state = self.state.lock();
             let result = work(&mut state);
             (result, state.take_changes())
         };
@@ -291,10 +291,9 @@ impl InMemoryHypervisor {
     }
 
     fn read<T>(&self, work: impl FnOnce(&State) -> T) -> T {
-        work(&self.state.lock().unwrap_or_else(PoisonError::into_inner))
+        work(&self.state.lock())
     }
 
-    /// Adds the state of the guest agent.
     fn with_agent(&self, info: DomainInfo) -> DomainInfo {
         let runs = info.power == crate::PowerState::Running && self.guests.is_agent_connected(&info.name);
         DomainInfo { agent_connected: Some(runs), ..info }

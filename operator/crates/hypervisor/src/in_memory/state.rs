@@ -27,7 +27,6 @@ pub(super) enum Change {
     DefinitionChanged(String),
 }
 
-/// All objects on the host, by name.
 #[derive(Debug)]
 pub(super) struct State {
     host: HostInfo,

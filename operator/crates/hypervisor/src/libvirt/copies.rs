@@ -34,7 +34,6 @@ impl Session {
         self.copy_volume(&self.images_pool()?, &copy, &source)
     }
 
-    /// Returns the spec of a copy of the volume.
     pub(super) fn copy_spec(
         &self,
         source: &StorageVol,

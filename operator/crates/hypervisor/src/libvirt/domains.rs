@@ -7,10 +7,8 @@ use virt::sys;
 
 use super::errors::{ErrorKind, classify};
 use super::session::Session;
-use super::xml::{
-    BootPaths, DiskXml, Driver, NAMESPACE, PoolVolumes, parse_domain, parse_metadata, render_domain, resized,
-};
-use crate::{Boot, DomainInfo, DomainSpec, DomainType, HypervisorError, Owner, PowerState};
+use super::xml::{DiskXml, DomainXml, NAMESPACE, parse_domain, parse_metadata, resized};
+use crate::{DomainInfo, DomainSpec, HypervisorError, Owner, PowerState};
 
 impl Session {
     pub(super) fn domains(&self) -> Result<Vec<DomainInfo>, HypervisorError> {
@@ -63,18 +61,11 @@ impl Session {
                 ));
             }
         }
-        self.check_domain_type(spec.domain_type)?;
-        let xml = if self.driver == Driver::Lxc {
-            self.container_xml(spec)?
-        } else {
-            let boot = self.boot_paths(&spec.boot)?;
-            let volumes = PoolVolumes {
-                pool: &self.pool,
-                boot: boot.as_ref(),
-                without_apparmor: self.apparmor_denies_disks,
-            };
-            render_domain(spec, volumes, self.driver).map_err(|error| self.xml_error(&error))?
-        };
+        if let Some(expected) = (self.machine_type.other_uri)(spec.domain_type) {
+            return Err(self
+                .operation_failed(format!("found domain type {:?}, expected {expected}", spec.domain_type)));
+        }
+        let xml = (self.machine_type.definition)(self, spec)?;
         self.connect.define_domain_xml(&xml).map(drop).map_err(|error| self.map_error(&error))
     }
 
@@ -104,10 +95,7 @@ impl Session {
             PowerState::Crashed => self.destroy_domain(name, owner)?,
             PowerState::Off => {}
         }
-        match self.driver {
-            Driver::Lxc => self.start_container(name, &domain),
-            Driver::Qemu | Driver::Test => self.ok_if(domain.create(), is_running),
-        }
+        (self.machine_type.start)(self, name, &domain)
     }
 
     pub(super) fn destroy_domain(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
@@ -117,10 +105,7 @@ impl Session {
         if self.power(&domain)? == PowerState::Off {
             return Ok(());
         }
-        if self.driver == Driver::Lxc {
-            return self.cut_power(&domain);
-        }
-        self.ok_if(domain.destroy(), || Ok(self.power(&domain)? == PowerState::Off))
+        (self.machine_type.cut_power)(self, &domain)
     }
 
     pub(super) fn undefine_domain(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
@@ -129,20 +114,8 @@ impl Session {
         };
         self.check_off(name, &domain)?;
         // Without the definition, the snapshot could not be found again.
-        if self.driver == Driver::Lxc {
-            self.remove_container_snapshot(name, &domain)?;
-        } else if self.supports_snapshots && self.find_snapshot(&domain)?.is_some() {
-            let uuid = domain.uuid().map_err(|error| self.map_error(&error))?;
-            self.delete_overlay(name, uuid)?;
-        }
-        let saved = sys::VIR_DOMAIN_UNDEFINE_MANAGED_SAVE | sys::VIR_DOMAIN_UNDEFINE_SNAPSHOTS_METADATA;
-        let flags = match self.driver {
-            Driver::Lxc => 0,
-            Driver::Test => saved,
-            Driver::Qemu => {
-                saved | sys::VIR_DOMAIN_UNDEFINE_CHECKPOINTS_METADATA | sys::VIR_DOMAIN_UNDEFINE_NVRAM
-            }
-        };
+        (self.machine_type.delete_snapshot_data)(self, name, &domain)?;
+        let flags = self.machine_type.undefine_flags;
         self.ok_if(domain.undefine_flags(flags), || Ok(self.find_domain(name)?.is_none()))
     }
 
@@ -172,21 +145,12 @@ impl Session {
     ) -> Result<String, HypervisorError> {
         let domain =
             self.owned_domain(name, owner)?.ok_or_else(|| self.not_found(format!("domain {name}")))?;
-        if self.driver == Driver::Lxc {
-            return self.container_agent(name, &domain, command, timeout);
-        }
-        let seconds = i32::try_from(timeout.as_secs().max(1)).unwrap_or(i32::MAX);
-        domain.qemu_agent_command(command, seconds, 0).map_err(|error| match classify(&error) {
-            ErrorKind::AgentUnresponsive | ErrorKind::InvalidState => HypervisorError::AgentUnresponsive {
-                operation: self.operation.clone(),
-                domain: name.to_owned(),
-                message: error.message().to_owned(),
-            },
-            ErrorKind::AgentTimedOut => {
-                HypervisorError::TimedOut { operation: self.operation.clone(), timeout }
-            }
-            _ => self.map_error(&error),
-        })
+        (self.machine_type.agent_command)(self, name, &domain, command, timeout)
+    }
+
+    pub(super) fn parsed(&self, domain: &Domain) -> Result<DomainXml, HypervisorError> {
+        let xml = domain.xml_desc(0).map_err(|error| self.map_error(&error))?;
+        parse_domain(&xml).map_err(|error| self.xml_error(&error))
     }
 
     fn find_domain(&self, name: &str) -> Result<Option<Domain>, HypervisorError> {
@@ -299,29 +263,6 @@ impl Session {
                 (ErrorKind::InvalidState | ErrorKind::NotFound, Ok(true)) => Ok(()),
                 _ => Err(self.map_error(&error)),
             },
-        }
-    }
-
-    /// Returns an error if the connection's driver does not support the domain type.
-    fn check_domain_type(&self, found: DomainType) -> Result<(), HypervisorError> {
-        let expected = match self.driver {
-            Driver::Lxc if found != DomainType::Lxc => {
-                "a URI such as qemu:///system, because lxc:// supports only container machines"
-            }
-            Driver::Qemu if found == DomainType::Lxc => "a URI such as lxc:///system for domain type lxc",
-            _ => return Ok(()),
-        };
-        Err(self.operation_failed(format!("found domain type {found:?}, expected {expected}")))
-    }
-
-    /// Returns the paths of kernel and initrd on the host.
-    fn boot_paths(&self, boot: &Boot) -> Result<Option<BootPaths>, HypervisorError> {
-        match boot {
-            Boot::Disk => Ok(None),
-            Boot::Direct { kernel, initrd, .. } => Ok(Some(BootPaths {
-                kernel: self.complete_volume_path(kernel)?,
-                initrd: self.complete_volume_path(initrd)?,
-            })),
         }
     }
 }

@@ -8,7 +8,6 @@ use virt::sys;
 
 use super::errors::{ErrorKind, classify};
 use super::session::Session;
-use super::xml::Driver;
 use crate::{HostInfo, HypervisorError, Inventory};
 
 impl Session {
@@ -16,12 +15,7 @@ impl Session {
         let map_error = |error| self.map_error(&error);
         let node = self.connect.node_info().map_err(map_error)?;
         let pool = self.storage_pool()?.info().map_err(map_error)?;
-        let name = match self.driver {
-            Driver::Qemu => "QEMU",
-            // The driver reports the kernel's version as its own.
-            Driver::Lxc => "LXC on Linux",
-            Driver::Test => "libvirt test driver",
-        };
+        let name = self.machine_type.hypervisor;
         Ok(HostInfo {
             hostname: self.connect.hostname().map_err(map_error)?,
             hypervisor_version: format!("{name} {}", version(self.connect.hyp_version().map_err(map_error)?)),

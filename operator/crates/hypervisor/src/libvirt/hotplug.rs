@@ -8,9 +8,11 @@ use virt::sys;
 
 use super::errors::{ErrorKind, classify};
 use super::session::Session;
-use super::xml::{DiskXml, DomainXml, Driver, next_disk_letter, render_hotplug_disk};
+use super::xml::{DiskXml, DomainXml, next_disk_letter, render_hotplug_disk};
 use crate::{AttachedDisk, HypervisorError, Owner, PowerState, VolumeFormat};
 
+/// How long a guest may take to release a detached disk. libvirt itself waits for 5 s of that time.
+pub(super) const DETACH_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval at which a detached disk is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -24,11 +26,21 @@ impl Session {
         if let Some(problem) = disk.validate_serial() {
             return Err(self.operation_failed(problem));
         }
-        let domain = self.running_domain(name, owner)?;
-        if self.driver == Driver::Lxc {
-            return self.attach_to_container(name, &domain, disk);
-        }
-        let found = self.parsed(&domain)?;
+        (self.machine_type.attach_disk)(self, name, &self.running_domain(name, owner)?, disk)
+    }
+
+    pub(super) fn detach_disk(&self, name: &str, owner: &Owner, serial: &str) -> Result<(), HypervisorError> {
+        self.owned_domain(name, owner)?
+            .map_or(Ok(()), |domain| (self.machine_type.detach_disk)(self, name, &domain, serial))
+    }
+
+    pub(super) fn plug_disk(
+        &self,
+        name: &str,
+        domain: &Domain,
+        disk: &AttachedDisk,
+    ) -> Result<(), HypervisorError> {
+        let found = self.parsed(domain)?;
         if self.has_disk(name, &found, disk)? {
             return Ok(());
         }
@@ -45,7 +57,7 @@ impl Session {
         };
         let error = self.map_error(&error);
         // A concurrent call may have attached the disk.
-        let now = self.parsed(&domain)?;
+        let now = self.parsed(domain)?;
         match &error {
             HypervisorError::OperationFailed { .. } if self.has_disk(name, &now, disk)? => Ok(()),
             // libvirt adds one port more than a domain has devices when the domain is defined.
@@ -56,21 +68,9 @@ impl Session {
         }
     }
 
-    pub(super) fn detach_disk(
-        &self,
-        name: &str,
-        owner: &Owner,
-        serial: &str,
-        timeout: Duration,
-    ) -> Result<(), HypervisorError> {
-        let deadline = Instant::now() + timeout;
-        let Some(domain) = self.owned_domain(name, owner)? else {
-            return Ok(());
-        };
-        if self.driver == Driver::Lxc {
-            return self.detach_from_container(name, &domain, serial);
-        }
-        let Some((letter, volume)) = self.find_hotplugged(&domain, serial)? else {
+    pub(super) fn unplug_disk(&self, domain: &Domain, serial: &str) -> Result<(), HypervisorError> {
+        let deadline = Instant::now() + DETACH_TIMEOUT;
+        let Some((letter, volume)) = self.find_hotplugged(domain, serial)? else {
             return Ok(());
         };
         // The host identifies the disk by its target, such as `vdc`.
@@ -83,24 +83,22 @@ impl Session {
         {
             return Err(self.map_error(error));
         }
-        while self.find_hotplugged(&domain, serial)?.is_some() {
+        while self.find_hotplugged(domain, serial)?.is_some() {
             if Instant::now() >= deadline {
-                return Err(
-                    requested.map_or_else(|error| self.map_error(&error), |()| self.detach_timeout(timeout))
-                );
+                return Err(requested.map_or_else(|error| self.map_error(&error), |()| self.detach_timeout()));
             }
             sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
-    fn detach_timeout(&self, timeout: Duration) -> HypervisorError {
+    fn detach_timeout(&self) -> HypervisorError {
         HypervisorError::TimedOut {
             operation: format!(
                 "{} (the guest has not released the disk; check that it is running, then retry)",
                 self.operation
             ),
-            timeout,
+            timeout: DETACH_TIMEOUT,
         }
     }
 

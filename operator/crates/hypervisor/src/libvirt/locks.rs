@@ -1,7 +1,9 @@
 //! Locks that the calls of this process share.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// Names of the volumes that this process is writing. Clones share the set.
 #[derive(Debug, Clone, Default)]
@@ -17,14 +19,14 @@ pub(super) struct VolumeLock {
 impl VolumeLocks {
     /// Locks the volume. Returns `None` if it is locked.
     pub(super) fn try_lock(&self, name: &str) -> Option<VolumeLock> {
-        let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.0.lock();
         names.insert(name.to_owned()).then(|| VolumeLock { name: name.to_owned(), locks: self.clone() })
     }
 }
 
 impl Drop for VolumeLock {
     fn drop(&mut self) {
-        let mut names = self.locks.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.locks.0.lock();
         names.remove(&self.name);
     }
 }
@@ -36,7 +38,7 @@ pub(super) struct Consoles(Arc<Mutex<HashMap<String, Arc<Mutex<u32>>>>>);
 
 impl Consoles {
     pub(super) fn of(&self, domain: &str) -> Arc<Mutex<u32>> {
-        let mut consoles = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut consoles = self.0.lock();
         // The other locks are unused if nothing else refers to them.
         consoles.retain(|name, lock| name == domain || Arc::strong_count(lock) > 1);
         Arc::clone(consoles.entry(domain.to_owned()).or_default())

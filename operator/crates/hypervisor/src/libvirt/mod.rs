@@ -7,8 +7,6 @@
 
 mod blocking;
 mod connection;
-mod console;
-mod container_power;
 mod containers;
 mod copies;
 mod domains;
@@ -17,35 +15,35 @@ mod events;
 mod host;
 mod hotplug;
 mod locks;
+mod machine_types;
 mod networks;
 mod power;
 mod session;
 mod snapshots;
 mod upload;
+mod virtual_machines;
 mod volumes;
 mod xml;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use tokio::sync::broadcast;
-
-use crate::{HostEvent, HostRequest, HostResponse, Hypervisor, HypervisorError};
 use blocking::BlockingPool;
 use connection::ConnectionManager;
 use locks::{Consoles, VolumeLocks};
+use parking_lot::Mutex;
 use session::Session;
+use tokio::sync::broadcast;
 use upload::Upload;
+
+use crate::{HostEvent, HostRequest, HostResponse, Hypervisor, HypervisorError};
 
 /// Number of events that a receiver may lag behind before it has to read everything again.
 const EVENT_BUFFER: usize = 1024;
 /// Added to the timeout of agent commands: libvirt first synchronizes with the guest agent, which may take 5
 /// s.
 const AGENT_MARGIN: Duration = Duration::from_secs(10);
-
-/// How long a guest may take to release a detached disk. libvirt itself waits for 5 s of that time.
-const DETACH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Time limit for copying a volume.
 const COPY_TIMEOUT: Duration = Duration::from_mins(10);
@@ -60,11 +58,9 @@ pub struct LibvirtConfig {
     pub uri: String,
     /// Name of the storage pool for volumes: an active pool of type `dir`.
     pub pool: String,
-    /// Limits of calls to the host.
     pub limits: Limits,
 }
 
-/// Limits of calls to one host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// Maximum number of concurrent calls. Agent commands and hot-plug operations have a separate pool of the
@@ -132,6 +128,7 @@ impl Libvirt {
         Ok(Session {
             connect: connection.connect,
             driver: connection.driver,
+            machine_type: machine_types::of(connection.driver),
             supports_snapshots: connection.supports_snapshots,
             apparmor_denies_disks: connection.apparmor_denies_disks,
             operation: operation.to_owned(),
@@ -162,7 +159,7 @@ impl Hypervisor for Libvirt {
             // Container machines require a raw copy of the image first.
             HostRequest::AttachDisk { .. } => (&self.agent_calls, COPY_TIMEOUT),
             // Like an agent command, this blocks its slot while the guest is unresponsive.
-            HostRequest::DetachDisk { .. } => (&self.agent_calls, DETACH_TIMEOUT + limits.call),
+            HostRequest::DetachDisk { .. } => (&self.agent_calls, hotplug::DETACH_TIMEOUT + limits.call),
             // libvirt asks the guest agent first.
             HostRequest::ShutdownDomain { .. } => (&self.agent_calls, limits.power),
             HostRequest::AgentCommand { timeout, .. } => (&self.agent_calls, *timeout + AGENT_MARGIN),
@@ -239,9 +236,7 @@ impl Session {
             HostRequest::CommitSnapshot { domain, owner } => self.commit_snapshot(domain, owner),
             HostRequest::RevertToSnapshot { domain, owner } => self.revert_to_snapshot(domain, owner),
             HostRequest::AttachDisk { domain, owner, disk } => self.attach_disk(domain, owner, disk),
-            HostRequest::DetachDisk { domain, owner, serial } => {
-                self.detach_disk(domain, owner, serial, DETACH_TIMEOUT)
-            }
+            HostRequest::DetachDisk { domain, owner, serial } => self.detach_disk(domain, owner, serial),
         };
         result.map(|()| HostResponse::Done)
     }

@@ -3,14 +3,9 @@
 use virt::domain::Domain;
 use virt::sys;
 
-use super::container_power::signal_init;
 use super::session::Session;
-use super::xml::{DomainXml, Driver, parse_domain, render_nic};
+use super::xml::{DomainXml, parse_domain, render_nic};
 use crate::{HypervisorError, NicSpec, Owner, PowerState};
-
-/// The signal that makes systemd power the machine off: `SIGRTMIN+4`. The C library reserves the first two real-time
-/// signals, and libvirt counts them.
-const SYSTEMD_POWER_OFF: sys::virDomainProcessSignal = sys::VIR_DOMAIN_PROCESS_SIGNAL_RT6;
 
 impl Session {
     pub(super) fn shutdown_domain(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
@@ -20,11 +15,7 @@ impl Session {
         if self.power(&domain)? == PowerState::Off {
             return Ok(());
         }
-        let requested = match self.driver {
-            // libvirt's own request reaches only other init systems.
-            Driver::Lxc => signal_init(&domain, SYSTEMD_POWER_OFF),
-            Driver::Qemu | Driver::Test => domain.shutdown(),
-        };
+        let requested = (self.machine_type.request_shutdown)(&domain);
         self.ok_if(requested, || Ok(self.power(&domain)? == PowerState::Off))
     }
 
@@ -33,15 +24,14 @@ impl Session {
         if self.power(&domain)? == PowerState::Paused {
             return Ok(());
         }
-        match self.ok_if(domain.suspend(), || Ok(self.power(&domain)? == PowerState::Paused)) {
-            // The driver reports no special error.
-            Err(HypervisorError::OperationFailed { message, .. }) if self.driver == Driver::Lxc => {
-                let hint = "container machines need a host with cgroup v1 for that: halt or isolate the machine instead";
+        let result = self.ok_if(domain.suspend(), || Ok(self.power(&domain)? == PowerState::Paused));
+        match (result, self.machine_type.suspension_hint) {
+            (Err(HypervisorError::OperationFailed { message, .. }), Some(hint)) => {
                 Err(HypervisorError::Unsupported {
                     operation: format!("{} ({message}; {hint})", self.operation),
                 })
             }
-            result => result,
+            (result, _) => result,
         }
     }
 
@@ -60,16 +50,10 @@ impl Session {
             return Ok(());
         }
         let xml = render_nic(nic, connected).map_err(|error| self.xml_error(&error))?;
-        let live = sys::VIR_DOMAIN_AFFECT_LIVE;
-        let changed = match (self.driver, connected) {
-            // The driver cannot change a device of a running container.
-            (Driver::Lxc, true) => domain.attach_device_flags(&xml, live),
-            (Driver::Lxc, false) => domain.detach_device_flags(&xml, live),
-            (Driver::Qemu, _) => domain.update_device_flags(&xml, live),
-            (Driver::Test, _) => {
-                return Err(HypervisorError::Unsupported { operation: self.operation.clone() });
-            }
+        let Some(change_link) = self.machine_type.change_link else {
+            return Err(HypervisorError::Unsupported { operation: self.operation.clone() });
         };
+        let changed = change_link(&domain, &xml, connected);
         let Err(error) = changed else { return Ok(()) };
         let error = self.map_error(&error);
         // A concurrent call may have done the same.
@@ -78,10 +62,10 @@ impl Session {
 
     /// Returns true if all network cards of a running domain are connected.
     pub(super) fn is_connected(&self, domain: &Domain, found: &DomainXml) -> Result<bool, HypervisorError> {
-        if self.driver != Driver::Lxc || !found.nics.is_empty() {
+        if !found.nics.is_empty() {
             return Ok(found.nics.iter().all(|nic| nic.link_up));
         }
-        // Only the definition still has a network card that was detached.
+        // Only the definition still has a network card that was detached to disconnect it.
         let defined =
             domain.xml_desc(sys::VIR_DOMAIN_XML_INACTIVE).map_err(|error| self.map_error(&error))?;
         let defined = parse_domain(&defined).map_err(|error| self.xml_error(&error))?;

@@ -1,20 +1,55 @@
 //! The context of a single operation on an open connection.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::time::Duration;
 
+use parking_lot::Mutex;
 use virt::connect::Connect;
+use virt::domain::Domain;
 use virt::error::Error;
 use virt::storage_pool::StoragePool;
 
 use super::errors::{ErrorKind, classify, xml_error};
 use super::locks::{Consoles, VolumeLocks};
-use super::xml::{Driver, XmlError};
-use crate::HypervisorError;
+use super::xml::{DomainXml, Driver, XmlError};
+use crate::{AttachedDisk, DomainSpec, DomainType, HypervisorError};
+
+type Outcome<T = ()> = Result<T, HypervisorError>;
+type OnDomain = fn(&Session, &str, &Domain) -> Outcome;
+type ChangeLink = fn(&Domain, &str, bool) -> Result<(), Error>;
+
+/// All that differs between the types of machines. The operations get the name of a domain whose owner is checked.
+pub(super) struct MachineType {
+    /// The name before the version that the driver reports.
+    pub hypervisor: &'static str,
+    /// Returns which URI a domain of that type needs, unless it is this driver's.
+    pub other_uri: fn(DomainType) -> Option<&'static str>,
+    pub definition: fn(&Session, &DomainSpec) -> Outcome<String>,
+    pub start: OnDomain,
+    pub request_shutdown: fn(&Domain) -> Result<(), Error>,
+    pub cut_power: fn(&Session, &Domain) -> Outcome,
+    /// Why a suspension fails, if the driver reports no special error for that.
+    pub suspension_hint: Option<&'static str>,
+    /// Connects or disconnects the network card with this XML.
+    pub change_link: Option<ChangeLink>,
+    pub agent_command: fn(&Session, &str, &Domain, &str, Duration) -> Outcome<String>,
+    pub attach_disk: fn(&Session, &str, &Domain, &AttachedDisk) -> Outcome,
+    pub detach_disk: fn(&Session, &str, &Domain, &str) -> Outcome,
+    pub has_snapshot: fn(&Session, &str, &Domain, &DomainXml) -> Outcome<bool>,
+    pub create_snapshot: OnDomain,
+    pub commit_snapshot: OnDomain,
+    pub revert_to_snapshot: OnDomain,
+    /// Deletes what a snapshot has in the pool, before the domain is undefined with `undefine_flags`.
+    pub delete_snapshot_data: OnDomain,
+    pub undefine_flags: u32,
+    pub volume_deleted: fn(&Session, &str) -> Outcome,
+}
 
 /// An operation on an open connection.
 pub(super) struct Session {
     pub connect: Connect,
     pub driver: Driver,
+    pub machine_type: &'static MachineType,
     pub supports_snapshots: bool,
     pub apparmor_denies_disks: bool,
     /// Description of the operation for error messages.

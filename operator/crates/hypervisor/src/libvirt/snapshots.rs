@@ -7,7 +7,7 @@ use virt::domain_snapshot::DomainSnapshot;
 use virt::sys;
 
 use super::session::Session;
-use super::xml::{DiskXml, DomainXml, Driver, parse_domain, render_snapshot, snapshot_domain_xml};
+use super::xml::{DiskXml, DomainXml, parse_domain, render_snapshot, snapshot_domain_xml};
 use crate::{HypervisorError, Owner};
 
 const SNAPSHOT_NAME: &str = "seedbed";
@@ -21,10 +21,21 @@ impl Session {
         if !self.supports_snapshots {
             return Err(HypervisorError::Unsupported { operation: self.operation.clone() });
         }
-        if self.driver == Driver::Lxc {
-            return self.create_container_snapshot(name, &domain);
-        }
-        if self.find_active_snapshot(name, &domain)?.is_some() {
+        (self.machine_type.create_snapshot)(self, name, &domain)
+    }
+
+    pub(super) fn commit_snapshot(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
+        self.owned_domain(name, owner)?
+            .map_or(Ok(()), |domain| (self.machine_type.commit_snapshot)(self, name, &domain))
+    }
+
+    pub(super) fn revert_to_snapshot(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
+        self.owned_domain(name, owner)?
+            .map_or(Ok(()), |domain| (self.machine_type.revert_to_snapshot)(self, name, &domain))
+    }
+
+    pub(super) fn create_overlay(&self, name: &str, domain: &Domain) -> Result<(), HypervisorError> {
+        if self.find_active_snapshot(name, domain)?.is_some() {
             return Ok(());
         }
         let xml = domain.xml_desc(0).map_err(|error| self.map_error(&error))?;
@@ -39,47 +50,35 @@ impl Session {
         match domain.create_snapshot_xml(&xml, flags) {
             Ok(_) => Ok(()),
             // A concurrent call may have created the snapshot.
-            Err(_) if self.find_snapshot(&domain)?.is_some() => Ok(()),
+            Err(_) if self.find_snapshot(domain)?.is_some() => Ok(()),
             Err(error) => Err(self.map_error(&error)),
         }
     }
 
-    pub(super) fn commit_snapshot(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
-        let Some(domain) = self.owned_domain(name, owner)? else {
-            return Ok(());
-        };
-        if self.driver == Driver::Lxc {
-            return self.remove_container_snapshot(name, &domain);
-        }
-        let Some(snapshot) = self.find_active_snapshot(name, &domain)? else {
+    pub(super) fn commit_overlay(&self, name: &str, domain: &Domain) -> Result<(), HypervisorError> {
+        let Some(snapshot) = self.find_active_snapshot(name, domain)? else {
             return Ok(());
         };
         match snapshot.delete(0) {
             Ok(()) => Ok(()),
-            Err(_) if self.find_snapshot(&domain)?.is_none() => Ok(()),
+            Err(_) if self.find_snapshot(domain)?.is_none() => Ok(()),
             Err(error) => Err(self.map_error(&error)),
         }
     }
 
-    pub(super) fn revert_to_snapshot(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
-        let Some(domain) = self.owned_domain(name, owner)? else {
+    pub(super) fn discard_overlay(&self, name: &str, domain: &Domain) -> Result<(), HypervisorError> {
+        let Some(snapshot) = self.find_snapshot(domain)? else {
             return Ok(());
         };
-        if self.driver == Driver::Lxc {
-            return self.restore_container_snapshot(name, &domain);
-        }
-        let Some(snapshot) = self.find_snapshot(&domain)? else {
-            return Ok(());
-        };
-        self.check_off(name, &domain)?;
+        self.check_off(name, domain)?;
         let xml = snapshot.xml_desc(0).map_err(|error| self.map_error(&error))?;
         let before = snapshot_domain_xml(&xml).ok_or_else(|| {
             self.operation_failed(format!("snapshot {SNAPSHOT_NAME} of domain {name} contains no definition"))
         })?;
         self.connect.define_domain_xml(&before).map_err(|error| self.map_error(&error))?;
         // A guest that another call has started in the meantime still uses the overlay.
-        self.check_off(name, &domain)?;
-        self.discard_snapshot(name, &domain, &snapshot)
+        self.check_off(name, domain)?;
+        self.discard_snapshot(name, domain, &snapshot)
     }
 
     /// Returns the snapshot if the guest writes to its overlay. Otherwise, a revert was interrupted after the
@@ -126,8 +125,19 @@ impl Session {
         Ok(format!("{folder}/{name}"))
     }
 
+    pub(super) fn delete_overlay_of_snapshot(
+        &self,
+        name: &str,
+        domain: &Domain,
+    ) -> Result<(), HypervisorError> {
+        if !self.supports_snapshots || self.find_snapshot(domain)?.is_none() {
+            return Ok(());
+        }
+        self.delete_overlay(name, domain.uuid().map_err(|error| self.map_error(&error))?)
+    }
+
     /// Deletes the overlay of the domain's disk with all its data.
-    pub(super) fn delete_overlay(&self, name: &str, uuid: Uuid) -> Result<(), HypervisorError> {
+    fn delete_overlay(&self, name: &str, uuid: Uuid) -> Result<(), HypervisorError> {
         let pool = self.storage_pool()?;
         // The pool does not notice files that snapshots create.
         pool.refresh(0).map_err(|error| self.map_error(&error))?;
@@ -144,10 +154,7 @@ impl Session {
         if !self.supports_snapshots {
             return Ok(None);
         }
-        let has_snapshot = match self.driver {
-            Driver::Lxc => self.has_container_snapshot(name, found)?,
-            Driver::Qemu | Driver::Test => self.find_snapshot(domain)?.is_some(),
-        };
+        let has_snapshot = (self.machine_type.has_snapshot)(self, name, domain, found)?;
         Ok((has_snapshot || self.can_commit(found)).then_some(has_snapshot))
     }
 
@@ -180,6 +187,8 @@ mod tests {
 
     use super::*;
     use crate::libvirt::locks::{Consoles, VolumeLocks};
+    use crate::libvirt::machine_types;
+    use crate::libvirt::xml::Driver;
 
     const DOMAIN: &str = "<domain type='test'><name>a</name><metadata><s:owner xmlns:s='https://seedbed.dev/libvirt/v1' \
         namespace='default' cluster='demo' cluster-uid='c' machine='demo-cp-0' machine-uid='m'/></metadata>\
@@ -192,6 +201,7 @@ mod tests {
         Session {
             connect: Connect::open(Some(node)).unwrap(),
             driver: Driver::Qemu,
+            machine_type: machine_types::of(Driver::Qemu),
             supports_snapshots: true,
             apparmor_denies_disks: false,
             operation: "test".to_owned(),

@@ -11,12 +11,11 @@ use virt::storage_vol::StorageVol;
 
 use super::copies::COPYING_SUFFIX;
 use super::session::Session;
-use super::xml::{Driver, render_volume};
+use super::xml::render_volume;
 use crate::{HypervisorError, VolumeFormat, VolumeInfo, VolumeSpec};
 
 const COMPLETION_SUFFIX: &str = ".complete";
 
-/// Returns the name of the volume's completion marker.
 pub(super) fn completion_marker(name: &str) -> String {
     format!("{name}{COMPLETION_SUFFIX}")
 }
@@ -86,10 +85,7 @@ impl Session {
         let pool = self.storage_pool()?;
         self.remove_volume(&pool, &completion_marker(name))?;
         self.remove_copy(&pool, name)?;
-        if self.driver == Driver::Lxc {
-            self.unshare_image(name)?;
-        }
-        Ok(())
+        (self.machine_type.volume_deleted)(self, name)
     }
 
     /// Returns the host path of a volume. Fails if the volume is incomplete.

@@ -2,8 +2,8 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -20,13 +20,10 @@ const MAX_IDLE: usize = 8;
 pub struct SimulatorConfig {
     /// Socket on which seedbed-simulator listens.
     pub socket: PathBuf,
-    /// The host's name.
     pub host: String,
-    /// Settings that the host has from now on.
     pub settings: Settings,
 }
 
-/// A pool of connections to one host.
 #[derive(Debug)]
 pub(super) struct Connections {
     config: SimulatorConfig,
@@ -69,8 +66,8 @@ impl Connections {
         self.idle().clear();
     }
 
-    fn idle(&self) -> std::sync::MutexGuard<'_, Vec<Connection>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    fn idle(&self) -> parking_lot::MutexGuard<'_, Vec<Connection>> {
+        self.idle.lock()
     }
 }
 

@@ -10,15 +10,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::sync::broadcast;
-use tokio::task::AbortHandle;
-
-use crate::in_memory::read_volume;
-use crate::{ByteSource, HostEvent, HostRequest, HostResponse, Hypervisor, HypervisorError, VolumeFormat};
 use connection::Connections;
 pub use connection::{SimulatorConfig, set_unresponsive};
 use health::Health;
+use tokio::sync::broadcast;
+use tokio::task::AbortHandle;
 use wire::Call;
+
+use crate::in_memory::read_volume;
+use crate::{ByteSource, HostEvent, HostRequest, HostResponse, Hypervisor, HypervisorError, VolumeFormat};
 
 /// Number of events that a receiver may lag behind before it has to read everything again.
 const EVENT_BUFFER: usize = 1024;

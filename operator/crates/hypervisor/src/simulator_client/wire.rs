@@ -17,7 +17,6 @@ pub const PROTOCOL: u32 = 7;
 /// The first message on a connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// [`PROTOCOL`] of the client.
     pub protocol: u32,
     /// Name of the host. The simulator creates a host for an unknown name if there are settings.
     pub host: String,
@@ -25,12 +24,10 @@ pub struct Hello {
     pub settings: Option<Settings>,
 }
 
-/// Settings of a simulated host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     /// Logical processors.
     pub cpus: u32,
-    /// Memory in bytes.
     pub memory_bytes: u64,
     /// Size of the storage pool in bytes.
     pub pool_capacity_bytes: u64,
@@ -80,7 +77,6 @@ pub enum Call {
     PutVolume {
         /// The volume's name.
         name: String,
-        /// The resulting volume.
         volume: Option<VolumeInfo>,
     },
     /// Makes the host leave all further calls unanswered, or answer them again. Its machines continue to run.

@@ -29,7 +29,6 @@ pub struct CidataError {
     pub source: std::io::Error,
 }
 
-/// Creates an image that contains the files.
 pub fn image(files: &[CidataFile]) -> Result<Vec<u8>, CidataError> {
     let bytes = files.iter().map(|file| file.content.len()).sum();
     write_image(files, bytes).map_err(|source| CidataError { bytes, source })
@@ -74,8 +73,9 @@ impl fatfs::TimeProvider for FixedClock {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::io::Read;
+
+    use super::*;
 
     fn files() -> Vec<CidataFile> {
         vec![

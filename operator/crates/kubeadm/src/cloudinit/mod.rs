@@ -6,9 +6,8 @@
 pub mod cidata;
 
 use seedbed_pki::yaml;
-use serde_json::json;
-
 pub use seedbed_pki::yaml::RenderError;
+use serde_json::json;
 
 /// The cloud-init configuration of a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +27,6 @@ pub struct CloudInit {
 pub struct CidataFile {
     /// The file name: `user-data` or `meta-data`.
     pub name: &'static str,
-    /// The content.
     pub content: String,
 }
 

@@ -19,7 +19,6 @@ mod render;
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
-
 pub use pod_cidr::{BridgeNetwork, DEFAULT_POD_PREFIX_LEN, host_index, nth_pod_cidr};
 pub use render::{CONFLIST, ROUTES, RULES, UNIT, UNIT_FILE};
 
@@ -29,7 +28,6 @@ pub enum CniError {
     /// The pod CIDR has too few subnets for the machines that the node CIDR can hold.
     #[error("pod CIDR {pod_cidr} is too small: found {available} subnets of size /{pod_prefix_len}, expected at least {needed}, because host indices in the node CIDR go up to {last}; use a larger pod CIDR or a smaller node CIDR", last = .needed - 1)]
     PodCidrTooSmall {
-        /// The cluster's pod CIDR.
         pod_cidr: Ipv4Net,
         /// The prefix length of a node's pod CIDR.
         pod_prefix_len: u8,
@@ -41,7 +39,6 @@ pub enum CniError {
     /// The prefix length of a node's pod CIDR is out of range.
     #[error("invalid prefix length for the subnets of pod CIDR {pod_cidr}: found {pod_prefix_len}, expected {} to 30", .pod_cidr.prefix_len())]
     PrefixLen {
-        /// The cluster's pod CIDR.
         pod_cidr: Ipv4Net,
         /// The prefix length of a node's pod CIDR.
         pod_prefix_len: u8,
@@ -51,9 +48,7 @@ pub enum CniError {
         "invalid machine address: found {address}, expected a host index from {first} to {last} in node CIDR {node_cidr}"
     )]
     NotAMachineAddress {
-        /// The address.
         address: Ipv4Addr,
-        /// The cluster's node CIDR.
         node_cidr: Ipv4Net,
         /// The first host index of machines.
         first: u32,

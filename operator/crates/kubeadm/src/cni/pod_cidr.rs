@@ -31,7 +31,6 @@ fn pod_cidr_count(pod_cidr: Ipv4Net, pod_prefix_len: u8) -> u64 {
     pod_prefix_len.checked_sub(pod_cidr.prefix_len()).map_or(0, |bits| 1 << bits)
 }
 
-/// The `Bridge` network of one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BridgeNetwork {
     pub(super) pod_cidr: Ipv4Net,
@@ -92,9 +91,10 @@ impl BridgeNetwork {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
     use rstest::rstest;
+
+    use super::*;
 
     #[rstest]
     #[case("10.244.0.0/16", 24, 0, Some("10.244.0.0/24"))]

@@ -16,7 +16,6 @@ pub const ROUTES: &str = "/etc/seedbed/pod-routes";
 pub const RULES: &str = "/etc/seedbed/pod-network.nft";
 /// The systemd unit that sets up routes and masquerading at each boot. Starting it again is safe.
 pub const UNIT: &str = "seedbed-pod-network.service";
-/// The path of the unit file.
 pub const UNIT_FILE: &str = "/etc/systemd/system/seedbed-pod-network.service";
 
 impl BridgeNetwork {

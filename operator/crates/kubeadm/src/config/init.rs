@@ -11,7 +11,7 @@ use super::{
     static_pod_patches,
 };
 use crate::{
-    config::join::{extra_args, node_registration, timeouts},
+    config::common::{extra_args, kubelet_configuration, node_registration, timeouts},
     patch::PatchError,
     timing::SettingTarget,
 };
@@ -164,17 +164,6 @@ fn has_etcd_3_6(kubernetes_version: &str) -> bool {
     let mut numbers =
         kubernetes_version.trim_start_matches('v').split('.').map_while(|part| part.parse::<u32>().ok());
     (numbers.next(), numbers.next()) >= (Some(1), Some(34))
-}
-
-pub(super) fn kubelet_configuration(timing: TimingProfile) -> Value {
-    let fields: Map<_, _> = SettingTarget::KubeletConfiguration
-        .settings(timing)
-        .map(|(name, text)| {
-            // The table contains only numbers and durations. Durations are strings with a unit.
-            (name.to_owned(), text.parse::<i64>().map_or_else(|_| Value::from(text), Value::from))
-        })
-        .collect();
-    fields.into()
 }
 
 fn dedup(names: &[String]) -> Vec<&String> {

@@ -37,11 +37,8 @@ pub struct ClusterInput {
     pub name: String,
     /// The Kubernetes version, for example `v1.35.4`.
     pub kubernetes_version: String,
-    /// The endpoint of the API server.
     pub endpoint: Endpoint,
-    /// The CIDR of pods.
     pub pod_cidr: Ipv4Net,
-    /// The CIDR of Services.
     pub service_cidr: Ipv4Net,
     /// The DNS domain of Services, for example `cluster.local`.
     pub dns_domain: String,
@@ -50,14 +47,12 @@ pub struct ClusterInput {
     /// Whether kube-controller-manager allocates pod CIDRs to nodes. False with the `Bridge` network, in which the address
     /// of a node determines its pod CIDR (see [`crate::cni`]).
     pub allocate_node_cidrs: bool,
-    /// Whether the machines are containers that share the host's kernel.
     pub shares_kernel: bool,
 }
 
 /// Settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeInput {
-    /// The name of the node, which is the machine's host name.
     pub name: String,
     /// The node's internal IP address.
     pub address: IpAddr,
@@ -66,14 +61,12 @@ pub struct NodeInput {
     /// The taints with which the node registers. With `None`, kubeadm taints control plane nodes; with an empty list, the
     /// node has no taints.
     pub taints: Option<Vec<NodeTaint>>,
-    /// Whether the machine is a container that shares the host's kernel.
     pub shares_kernel: bool,
 }
 
 /// Input for the configuration of `kubeadm init`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitInput {
-    /// The new cluster.
     pub cluster: ClusterInput,
     /// The first control plane node.
     pub node: NodeInput,
@@ -91,11 +84,9 @@ pub struct InitInput {
 /// Input for the configuration of `kubeadm join`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinInput {
-    /// The node that joins.
     pub node: NodeInput,
     /// Whether the node becomes part of the control plane.
     pub is_control_plane: bool,
-    /// The endpoint of the API server.
     pub endpoint: Endpoint,
     /// The cluster's CA certificate in PEM format.
     pub ca_pem: String,

@@ -1,4 +1,4 @@
-//! Renders the configuration of `kubeadm join`, and the fields that it shares with `kubeadm init`.
+//! Renders the configuration of `kubeadm join`.
 
 use seedbed_crds::{KubeadmDocument, KubeadmPatch, TimingProfile};
 use seedbed_guest_agent::GuestFile;
@@ -9,16 +9,13 @@ use seedbed_pki::{
 use serde_json::{Value, json};
 
 use super::{
-    CRI_SOCKET, ConfigError, DISCOVERY_KUBECONFIG, JoinInput, KUBEADM_CONFIG, KUBEADM_PATCHES_DIR, NodeInput,
+    ConfigError, DISCOVERY_KUBECONFIG, JoinInput, KUBEADM_CONFIG, KUBEADM_PATCHES_DIR, NodeInput,
     RenderedJoin,
+    common::{kubelet_configuration, node_registration, timeouts},
     documents::{apply_patches, with_type_meta},
-    init::kubelet_configuration,
     static_pod_patches,
 };
-use crate::{
-    patch::{PatchError, PatchProblem},
-    timing::SettingTarget,
-};
+use crate::patch::{PatchError, PatchProblem};
 
 /// Renders the files of a joining node: the configuration, the discovery kubeconfig, and the patches of its pool or of the
 /// control plane's pods.
@@ -119,49 +116,4 @@ fn merge_patch(before: &Value, after: &Value) -> Option<Value> {
         patch.map(|patch| (name.clone(), patch))
     });
     Some(removed.chain(changed).collect())
-}
-
-/// Returns the `nodeRegistration` of a node. It has no labels, because kubelets are not allowed to set all of them: the
-/// operator sets them through the API.
-pub(super) fn node_registration(node: &NodeInput, timing: TimingProfile) -> Value {
-    let address = node.address.to_string();
-    let mut flags: Vec<(&str, &str)> = vec![("node-ip", &address), ("provider-id", &node.provider_id)];
-    for flag in SettingTarget::KubeletFlag.settings(timing) {
-        flags.push(flag);
-    }
-    let mut registration = json!({
-        "name": node.name,
-        "criSocket": CRI_SOCKET,
-        // The guest image contains the container images of the release, so kubeadm needs no registry.
-        "imagePullPolicy": "IfNotPresent",
-        "kubeletExtraArgs": extra_args(flags),
-    });
-    if node.shares_kernel {
-        // This check reads the modules and the build configuration of the host's kernel, which the guest image lacks.
-        registration["ignorePreflightErrors"] = json!(["SystemVerification"]);
-    }
-    if let Some(taints) = &node.taints {
-        registration["taints"] = json!(taints);
-    }
-    registration
-}
-
-/// Converts settings to the list of names and values that kubeadm uses for arguments and environment variables.
-pub(super) fn extra_args<'a>(settings: impl IntoIterator<Item = (&'a str, &'a str)>) -> Value {
-    settings.into_iter().map(|(name, value)| json!({"name": name, "value": value})).collect()
-}
-
-/// Returns kubeadm's timeouts.
-///
-/// They are several times the defaults, so that a slow host does not cause a failure: the job as a whole has its own
-/// timeout. `discovery` is the longest, because a worker can start to join before the API server exists.
-pub(crate) fn timeouts() -> Value {
-    json!({
-        "controlPlaneComponentHealthCheck": "15m0s",
-        "kubeletHealthCheck": "15m0s",
-        "kubernetesAPICall": "10m0s",
-        "etcdAPICall": "10m0s",
-        "tlsBootstrap": "15m0s",
-        "discovery": "30m0s",
-    })
 }

@@ -9,6 +9,7 @@
 //! Nodes join with file-based discovery, which keeps the token out of command lines. Unlike token-based discovery, it
 //! also does not wait until the `cluster-info` `ConfigMap` is signed.
 
+mod common;
 mod conflicts;
 mod documents;
 mod init;
@@ -16,12 +17,11 @@ mod input;
 mod join;
 mod static_pod_patches;
 
+pub(crate) use common::timeouts;
 pub use conflicts::Conflict;
 pub use init::render_init;
 pub use input::{ClusterInput, Endpoint, InitInput, JoinInput, NodeInput};
 pub use join::render_join;
-pub(crate) use join::timeouts;
-
 use seedbed_crds::{KubeadmDocument, KubeadmPatch, TimingProfile};
 use seedbed_guest_agent::GuestFile;
 use seedbed_pki::yaml::RenderError;
@@ -61,7 +61,6 @@ pub struct RenderedInit {
     pub files: Vec<GuestFile>,
     /// The phases that the configuration skips. The script must repeat them, because `--skip-phases` replaces this list.
     pub skipped_phases: Vec<String>,
-    /// The endpoint of the API server.
     pub endpoint: Endpoint,
 }
 

@@ -12,7 +12,6 @@ use serde_json::{Map, Value, json};
 use super::KUBEADM_PATCHES_DIR;
 use crate::timing::SettingTarget;
 
-/// The probes of a static pod.
 const PROBES: &[&str] = &["livenessProbe", "readinessProbe", "startupProbe"];
 
 /// The components that kubeadm runs as static pods, with the probes that kubeadm defines for them.

@@ -8,9 +8,6 @@
 //!
 //! Phases: <https://kubernetes.io/docs/reference/setup-tools/kubeadm/kubeadm-init/#init-workflow>.
 
-use super::script::{WAIT_SECONDS, shell_quote};
-use crate::config::{Endpoint, KUBEADM_CONFIG, RenderedInit};
-
 /// The phases of `kubeadm init` by group, without [`SHOW_JOIN_COMMAND`].
 const PHASE_GROUPS: [&[&str]; 3] = [
     &["preflight", "certs", "kubeconfig", "etcd", "control-plane/apiserver", "kubelet-start"],
@@ -32,43 +29,16 @@ const PHASE_GROUPS: [&[&str]; 3] = [
 /// The phase that prints the bootstrap token to the log. The script always skips it.
 const SHOW_JOIN_COMMAND: &str = "show-join-command";
 
-const KUBELET_KUBECONFIG: &str = "/etc/kubernetes/kubelet.conf";
-
-/// Renders the commands that create the cluster.
-pub(super) fn commands(config: &RenderedInit) -> String {
-    let [api_server, components, addons] = PHASE_GROUPS.map(|group| command(group, &config.skipped_phases));
-    let wait = wait_for_api_server(&config.endpoint);
-    format!("  {api_server}\n{wait}  retry {components}\n  retry {addons}\n")
-}
-
-/// Renders the command that runs the phases of one group.
-fn command(group: &[&str], skipped: &[String]) -> String {
-    let others = PHASE_GROUPS.into_iter().flatten().filter(|phase| !group.contains(phase));
-    let mut skip = Vec::new();
-    for phase in others.copied().chain(skipped.iter().map(String::as_str)).chain([SHOW_JOIN_COMMAND]) {
-        if !skip.contains(&phase) {
-            skip.push(phase);
+/// Returns the argument of `--skip-phases` for each group. `skipped` are the phases that the user skips.
+pub(super) fn skipped_phases(skipped: &[String]) -> [String; 3] {
+    PHASE_GROUPS.map(|group| {
+        let others = PHASE_GROUPS.into_iter().flatten().filter(|phase| !group.contains(phase));
+        let mut skip = Vec::new();
+        for phase in others.copied().chain(skipped.iter().map(String::as_str)).chain([SHOW_JOIN_COMMAND]) {
+            if !skip.contains(&phase) {
+                skip.push(phase);
+            }
         }
-    }
-    format!("kubeadm init --config {KUBEADM_CONFIG} --skip-phases {}", shell_quote(&skip.join(",")))
-}
-
-/// Renders the loop that waits until the API server is ready.
-///
-/// Testing the port is cheap, so kubectl runs only when something listens there. The loop uses the kubelet's credentials
-/// because they can read the health of the API server and exist regardless of the phases that the user skips.
-fn wait_for_api_server(endpoint: &Endpoint) -> String {
-    let Endpoint { host, port } = endpoint;
-    format!(
-        r#"  is_ready() {{ (: < /dev/tcp/{host}/{port}) && kubectl get --raw=/readyz --request-timeout 20s --kubeconfig {KUBELET_KUBECONFIG}; }}
-  deadline=$((SECONDS + {WAIT_SECONDS}))
-  until is_ready >/dev/null 2>&1; do
-    if ((SECONDS >= deadline)); then
-      tail --quiet --lines 5 /var/log/containers/etcd-*.log /var/log/containers/kube-apiserver-*.log || true
-      fail "the API server is not ready after {WAIT_SECONDS} s; the last log lines of etcd and the API server are above"
-    fi
-    sleep 1
-  done
-"#
-    )
+        skip.join(",")
+    })
 }

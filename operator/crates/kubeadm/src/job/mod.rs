@@ -4,43 +4,39 @@
 //! after kubeadm succeeded, and it resets an unfinished attempt first. When the script exits, it deletes the secrets in
 //! [`crate::config::SECRETS_DIR`], even after a failure, so write the files again before you run it again.
 //!
-//! The script reports its progress in lines of the form `seedbed: phase <name>`, with the names of [`Phase`]. It waits
+//! The script reports its progress in lines of the form `seedbed: phase <name>`. It waits
 //! only for what the next step needs. For example, it waits for cloud-init to finish only if there are user commands,
 //! which may depend on it.
 
 mod init_phases;
 mod pki_files;
-mod script;
 mod services;
 
-pub use pki_files::pki_files;
-
 use std::{
-    fmt::{self, Write},
+    fmt,
     net::{IpAddr, Ipv4Addr},
     path::Path,
 };
 
+use pki_files::PKI_DIR;
+pub use pki_files::pki_files;
 use seedbed_crds::{Containerd, TimingProfile};
 use seedbed_guest_agent::GuestFile;
 use seedbed_pki::ClusterPki;
 use serde_json::{Value, json};
 
 use crate::{
-    config::{KUBEADM_CONFIG, RenderedInit, RenderedJoin},
+    cni,
+    config::{CRI_SOCKET, KUBEADM_CONFIG, RenderedInit, RenderedJoin, SECRETS_DIR},
     containerd::{self, ContainerdError},
-    drop_in, virtual_ip,
+    drop_in, shell, virtual_ip,
 };
-use pki_files::PKI_DIR;
 
 /// The directories in which `kubeadm reset` deletes files. The script copies the job's files there after the reset.
 const RESET_DIRS: [&str; 2] = ["/etc/kubernetes", "/var/lib/kubelet"];
 
 /// The directory that contains these files until then, with their complete paths.
 const STAGING_DIR: &str = "/run/seedbed/bootstrap/files";
-
-/// The directory in the guest for the persistent state of Seedbed.
-const STATE_DIR: &str = "/var/lib/seedbed";
 
 /// The file that marks that kubeadm succeeded on this machine, so that a failure of a later command does not repeat it.
 pub const DONE_MARKER: &str = "/var/lib/seedbed/kubeadm-done";
@@ -50,45 +46,6 @@ const OBJECTS_FILE: &str = "/etc/seedbed/cluster-objects.json";
 
 /// The administrator's kubeconfig that kubeadm creates on control plane machines.
 pub const ADMIN_KUBECONFIG: &str = "/etc/kubernetes/admin.conf";
-
-/// A phase of the script.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Phase {
-    /// Waits for the host name and the address of the machine.
-    Network,
-    /// Waits until cloud-init finished. Runs only if there are user commands.
-    CloudInit,
-    /// Restarts the services that the files configure, and starts containerd.
-    Containerd,
-    /// Resets an unfinished attempt. Runs only if there was one.
-    Reset,
-    /// Runs the user's commands before kubeadm.
-    PreCommands,
-    /// Runs `kubeadm init` or `kubeadm join`.
-    Kubeadm,
-    /// Runs the user's commands after kubeadm.
-    PostCommands,
-    /// The script succeeded.
-    Done,
-}
-
-impl Phase {
-    /// Returns the name of the phase in the log.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Network => "network",
-            Self::CloudInit => "cloud-init",
-            Self::Containerd => "containerd",
-            Self::Reset => "reset",
-            Self::PreCommands => "pre-kubeadm-commands",
-            Self::Kubeadm => "kubeadm",
-            Self::PostCommands => "post-kubeadm-commands",
-            Self::Done => "done",
-        }
-    }
-}
-
-const PHASE_PREFIX: &str = "seedbed: phase ";
 
 /// Settings of a machine that control plane nodes and workers share.
 ///
@@ -101,7 +58,6 @@ pub struct Machine {
     pub address: IpAddr,
     /// The address of the API server, which keepalived gives to one of the control plane nodes. `None` for workers.
     pub virtual_ip: Option<Ipv4Addr>,
-    /// The user's files.
     pub files: Vec<GuestFile>,
     /// The files of the pod network, including [`crate::cni::UNIT_FILE`]. Empty if the user installs a pod network.
     pub network: Vec<GuestFile>,
@@ -158,18 +114,19 @@ pub fn init(
     objects: &[Value],
     machine: &Machine,
 ) -> Result<JobFiles, ContainerdError> {
-    let mut kubeadm = format!("  prepare\n{}", init_phases::commands(&config));
     let mut files = pki_files(pki, PKI_DIR);
     if !objects.is_empty() {
         let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
         files.push(GuestFile::public(OBJECTS_FILE, format!("{list:#}\n")));
-        // To validate a List, kubectl downloads the whole OpenAPI document, which an emulated API server cannot build in time.
-        let _ = writeln!(
-            kubeadm,
-            "  retry kubectl apply --server-side --validate=false --kubeconfig {ADMIN_KUBECONFIG} -f {OBJECTS_FILE}"
-        );
     }
-    job(config.files, files, &kubeadm, Repeat::UntilSuccess, machine)
+    let variables =
+        shell::variables(&[
+            ("role", "init"),
+            ("api_server", &format!("{}/{}", config.endpoint.host, config.endpoint.port)),
+            ("admin", ADMIN_KUBECONFIG),
+            ("objects", if objects.is_empty() { "" } else { OBJECTS_FILE }),
+        ]) + &shell::array("skipped_phases", &init_phases::skipped_phases(&config.skipped_phases));
+    job(config.files, files, variables, machine)
 }
 
 /// Renders the job that adds a node to the control plane of a cluster.
@@ -181,33 +138,18 @@ pub fn join_control_plane(
     pki: &ClusterPki,
     machine: &Machine,
 ) -> Result<JobFiles, ContainerdError> {
-    let kubeadm = format!("  prepare\n  kubeadm join --config {KUBEADM_CONFIG}\n");
-    job(config.files, pki_files(pki, PKI_DIR), &kubeadm, Repeat::Always, machine)
+    job(config.files, pki_files(pki, PKI_DIR), shell::variables(&[("role", "control-plane")]), machine)
 }
 
 /// Renders the job that joins a worker to the cluster.
 pub fn join(config: RenderedJoin, machine: &Machine) -> Result<JobFiles, ContainerdError> {
-    // A failed join leaves files behind.
-    let kubeadm =
-        format!("  join() {{ prepare && kubeadm join --config {KUBEADM_CONFIG}; }}\n  retry join\n");
-    let mut job = job(config.files, Vec::new(), &kubeadm, Repeat::UntilSuccess, machine)?;
-    // After a successful job, a worker gets another one only if its node was deleted. It has to join again then.
-    job.script.extend(["rm -f ", DONE_MARKER, "\n"]);
-    Ok(job)
-}
-
-/// Whether a later job on the same machine runs kubeadm again.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Repeat {
-    UntilSuccess,
-    Always,
+    job(config.files, Vec::new(), shell::variables(&[("role", "worker")]), machine)
 }
 
 fn job(
     config: Vec<GuestFile>,
     others: Vec<GuestFile>,
-    kubeadm: &str,
-    repeat: Repeat,
+    variables_of_role: String,
     machine: &Machine,
 ) -> Result<JobFiles, ContainerdError> {
     // The user's files can replace the `hosts.toml` of a registry, which has more settings than the spec, but no other files.
@@ -215,7 +157,27 @@ fn job(
     files.extend_from_slice(&machine.files);
     files.extend(drop_in::files(machine.timing));
     files.extend(machine.virtual_ip.into_iter().flat_map(|ip| virtual_ip::files(ip, machine.timing)));
-    let script = script::render(machine, &files, kubeadm, repeat);
+    let has_pod_network = machine.network.iter().any(|file| file.path == cni::UNIT_FILE);
+    let script = [
+        variables_of_role,
+        shell::variables(&[
+            ("name", &machine.hostname),
+            ("address", &machine.address.to_string()),
+            ("config", KUBEADM_CONFIG),
+            ("secrets", SECRETS_DIR),
+            ("staging", STAGING_DIR),
+            ("pki", PKI_DIR),
+            ("joined", DONE_MARKER),
+            ("cri_socket", CRI_SOCKET),
+            ("pod_network", if has_pod_network { cni::UNIT } else { "" }),
+        ]),
+        shell::array("authorities", &services::authorities(&files)),
+        shell::array("systemctl_calls", &services::commands(&files)),
+        shell::array("pre_commands", &machine.pre_commands),
+        shell::array("post_commands", &machine.post_commands),
+        include_str!("bootstrap.sh").to_owned(),
+    ]
+    .concat();
     files.extend_from_slice(&machine.network);
     files.extend(config);
     files.extend(others);

@@ -7,11 +7,7 @@ use std::path::Path;
 
 use seedbed_guest_agent::GuestFile;
 
-use super::script::shell_quote;
 use crate::containerd::{REGISTRY_HOSTS_DIR, TRUSTED_CAS_DIR};
-
-/// The file from which programs read the certificate authorities that the machine trusts.
-const CA_BUNDLE: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 /// Services and the beginning of the paths of their configuration, in the order in which they are restarted. The kubelet is
 /// not one of them, because kubeadm starts it later.
@@ -26,7 +22,7 @@ const SERVICES: [(&str, &str); 7] = [
     ("keepalived", "/etc/keepalived/"),
 ];
 
-/// Returns the commands that make services read the files. The last one starts or restarts containerd, which may not run
+/// Returns the arguments of the calls of `systemctl` that make services read the files. The last one starts or restarts containerd, which may not run
 /// yet: the guest agent starts early in the boot.
 pub(super) fn commands(files: &[GuestFile]) -> Vec<String> {
     let has = |start: &str| files.iter().any(|file| file.path.starts_with(start));
@@ -35,15 +31,14 @@ pub(super) fn commands(files: &[GuestFile]) -> Vec<String> {
     let configures_systemd = has("/etc/systemd/system.conf");
     let mut commands = Vec::new();
     if configures_systemd || has("/etc/systemd/system/") {
-        commands.push("systemctl daemon-reload".to_owned());
+        commands.push("daemon-reload".to_owned());
     }
     for (service, configuration) in SERVICES {
         // On Debian, sshd is an alias of ssh.
         if has(configuration) || has_unit(service) || service == "sshd" && has_unit("ssh") {
-            commands.push(format!("systemctl restart {service}.service"));
+            commands.push(format!("restart {service}.service"));
         }
     }
-    commands.extend(trust_authorities(files));
     let configures_containerd = |file: &GuestFile| {
         file.path.starts_with("/etc/containerd/") && !file.path.starts_with(REGISTRY_HOSTS_DIR)
     };
@@ -53,23 +48,15 @@ pub(super) fn commands(files: &[GuestFile]) -> Vec<String> {
         // Drop-ins of all services.
         || has("/etc/systemd/system/service.d/")
         || files.iter().any(configures_containerd);
-    commands.push(format!("systemctl {} containerd.service", if restarts { "restart" } else { "start" }));
+    commands.push(format!("{} containerd.service", if restarts { "restart" } else { "start" }));
     commands
 }
 
-/// Returns the command that appends the certificate authorities among the files to the bundle, each with a final line break.
-///
-/// `update-ca-certificates` would write the same bundle, but it starts a thousand processes to do so. That takes longer than
-/// `kubeadm join`.
-fn trust_authorities(files: &[GuestFile]) -> Option<String> {
-    let authorities: Vec<_> = files
-        .iter()
-        .map(|file| Path::new(&file.path))
-        .filter(|path| path.starts_with(TRUSTED_CAS_DIR) && path.extension() == Some("crt".as_ref()))
-        .map(|path| shell_quote(&path.to_string_lossy()))
-        .collect();
-    (!authorities.is_empty())
-        .then(|| format!(r"paste --serial --delimiters='\n' {} >> {CA_BUNDLE}", authorities.join(" ")))
+/// Returns the paths of the certificate authorities among the files.
+pub(super) fn authorities(files: &[GuestFile]) -> Vec<String> {
+    let is_authority =
+        |path: &Path| path.starts_with(TRUSTED_CAS_DIR) && path.extension() == Some("crt".as_ref());
+    files.iter().map(|file| file.path.clone()).filter(|path| is_authority(Path::new(path))).collect()
 }
 
 #[cfg(test)]
@@ -93,7 +80,7 @@ mod tests {
             ("/etc/systemd/networkd.conf.d/a.conf", "restart systemd-networkd, start containerd"),
         ] {
             let found = commands(&[GuestFile::public(path, "")]).join(", ");
-            assert_eq!(found.replace("systemctl ", "").replace(".service", ""), expected, "{path}");
+            assert_eq!(found.replace(".service", ""), expected, "{path}");
         }
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! Patches can also set fields that are missing here, because every release adds some.
 
-use super::schema::FieldType::{self, Duration, Flag, Known, List, MapOf, Number, Object, OneOf, Text};
+use super::field_type::FieldType::{self, Duration, Flag, Known, List, MapOf, Number, Object, OneOf, Text};
 
 const TEXTS: FieldType = List(&Text);
 

@@ -7,11 +7,8 @@ use seedbed_crds::{KubeadmDocument, KubeadmPatch, KubeadmPatchType};
 /// A patch was rejected.
 #[derive(Debug, PartialEq, Eq)]
 pub struct PatchError {
-    /// The index in the user's list of patches.
     pub index: usize,
-    /// The document that the patch targets.
     pub target: KubeadmDocument,
-    /// The type of the patch.
     pub type_: KubeadmPatchType,
     /// The reason for the rejection.
     pub problem: PatchProblem,
@@ -64,16 +61,10 @@ pub enum PatchProblem {
         "unsupported directive at {}: found {found}, expected $patch: delete or $patch: replace; write the desired value instead",
         location(path)
     )]
-    Directive {
-        /// The path of the value.
-        path: String,
-        /// The value in the patch.
-        found: String,
-    },
+    Directive { path: String, found: String },
     /// A list entry lacks the merge key.
     #[error("missing merge key at {}: found an entry without {key:?}; add the field", location(path))]
     MergeKey {
-        /// The path of the list.
         path: String,
         /// The merge key.
         key: &'static str,
@@ -91,16 +82,8 @@ pub enum PatchProblem {
         /// The valid fields.
         known: String,
     },
-    /// A value has the wrong type.
     #[error("invalid value at {}: found {found}, expected {expected}", location(path))]
-    WrongType {
-        /// The path of the value.
-        path: String,
-        /// The value in the patch.
-        found: String,
-        /// The expected type.
-        expected: String,
-    },
+    WrongType { path: String, found: String, expected: String },
     /// Patches of a pool cannot target this document.
     #[error(
         "invalid target for a node pool: expected JoinConfiguration or KubeletConfiguration; move the patch to the DevCluster"
@@ -109,11 +92,9 @@ pub enum PatchProblem {
     /// The patch changes a field that the operator controls.
     #[error("protected field at {}: found {found}, expected {expected}; {instead}", location(path))]
     Protected {
-        /// The path of the value.
         path: String,
         /// The value after the patch.
         found: String,
-        /// The value that the operator set.
         expected: String,
         /// What the user can do instead.
         instead: &'static str,

@@ -10,17 +10,17 @@
 mod arguments;
 mod component_fields;
 mod error;
+mod field_type;
 mod forms;
 mod kubelet_combinations;
 mod protected_fields;
 mod schema;
 mod strategic;
 
+pub use error::{PatchError, PatchProblem};
 use json_patch::PatchOperation;
 use seedbed_crds::{KubeadmDocument, KubeadmPatch, KubeadmPatchType};
 use serde_json::Value;
-
-pub use error::{PatchError, PatchProblem};
 
 /// Applies one patch and validates the result. `index` is the index in the user's list, for the error message.
 pub(crate) fn apply(index: usize, patch: &KubeadmPatch, document: &Value) -> Result<Value, PatchError> {

@@ -3,38 +3,18 @@
 use seedbed_crds::KubeadmDocument;
 use serde_json::Value;
 
+use super::field_type::FieldType::{
+    self, Any, Duration, Flag, Form, Known, List, MapOf, Number, Object, OneOf, Text,
+};
 use super::{
     PatchProblem, component_fields,
     forms::{is_argument, is_certificate_name, is_dns_label, is_optional_phase},
 };
 
-/// The type of a field.
-pub(super) enum FieldType {
-    Text,
-    /// A string of this form, which the message describes.
-    Form(&'static str, fn(&str) -> bool),
-    OneOf(&'static [&'static str]),
-    Duration,
-    Flag,
-    Number,
-    List(&'static FieldType),
-    /// A map with arbitrary keys.
-    MapOf(&'static FieldType),
-    Object(&'static [(&'static str, FieldType)]),
-    /// A map in which these fields have a type, and all others can have any value unless their names look like a
-    /// misspelling. An entry can name several fields, separated by spaces.
-    Known(&'static [(&'static str, FieldType)]),
-    /// Any value; used for types of the core API.
-    Any,
-}
-
-use FieldType::{Any, Duration, Flag, Form, Known, List, MapOf, Number, Object, OneOf, Text};
-
 const ARGUMENTS: FieldType = List(&Object(&[
     ("name", Form("the name of an argument without dashes in front, for example v", is_argument)),
     ("value", Text),
 ]));
-/// Names in a certificate.
 const CERTIFICATE_NAMES: FieldType =
     List(&Form("a DNS name in lower case or an IP address, without a port", is_certificate_name));
 const ENVIRONMENT: FieldType = List(&Object(&[("name", Text), ("value", Text), ("valueFrom", Any)]));

@@ -161,7 +161,6 @@ fn merged_list(
     Ok(result.into())
 }
 
-/// A list entry in a patch.
 struct Entry<'a> {
     fields: &'a Map<String, Value>,
     used: bool,

@@ -18,6 +18,7 @@ for file in /etc/kubernetes/{admin,super-admin,controller-manager,scheduler}.con
   [ -e "$file" ] && sed -n "s|^ *client-certificate-data: *|certificate $file |p" "$file"
 done
 echo "etcd data $(du --summarize --block-size=1 /var/lib/etcd | cut -f1)"
+# shellcheck disable=SC2016 # the inner shell expands them
 get() { timeout 10 bash -c 'exec 3<>"$1" && printf "GET %s HTTP/1.0\r\n\r\n" "$0" >&3 && cat <&3' "$1" "$etcd_probes" | tr -d '\r' | sed '1,/^$/d'; }
 # The response does not end with a newline.
 echo "etcd health $(get /health)"

@@ -6,15 +6,14 @@
 
 mod cluster_configuration;
 
-use std::fmt::Write as _;
-
+pub use cluster_configuration::{ConfigurationError, set_emulated_version, version};
 use seedbed_guest_agent::GuestFile;
 use seedbed_pki::yaml::{self, RenderError};
 use serde_json::{Value, json};
 
 use crate::config::{KUBEADM_PATCHES_DIR, timeouts};
 use crate::job::JobFiles;
-pub use cluster_configuration::{ConfigurationError, set_emulated_version, version};
+use crate::shell;
 
 /// The serial number of the upgrade disk. The guest sees the disk as `/dev/disk/by-id/virtio-<serial number>`.
 pub const DISK_SERIAL: &str = "seedbed-upgrade";
@@ -24,8 +23,8 @@ pub const GUEST_INFO_SCRIPT: &str = concat!(include_str!("../etcd-probes.sh"), i
 /// The name of [`GUEST_INFO_SCRIPT`] in the guest, passed as `$0`.
 pub const GUEST_INFO_NAME: &str = "seedbed-guest-info";
 
-/// A job of an upgrade step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString, strum::IntoStaticStr, strum::VariantArray)]
+#[strum(serialize_all = "kebab-case")]
 pub enum UpgradeJob {
     /// Saves everything that a restore of the control plane needs.
     Snapshot,
@@ -35,9 +34,7 @@ pub enum UpgradeJob {
     ControlPlane,
     /// Ends the emulation of the old version, and stores the new version in the kubeadm configuration.
     Commit,
-    /// Upgrades etcd.
     Etcd,
-    /// Upgrades the kubelet.
     Kubelet,
     /// Upgrades kube-proxy and CoreDNS.
     Addons,
@@ -58,42 +55,6 @@ pub enum UpgradeJob {
 const PREAMBLE: &str = concat!(include_str!("../functions.sh"), include_str!("preamble.sh"));
 
 impl UpgradeJob {
-    /// All jobs.
-    pub const ALL: [Self; 13] = [
-        Self::Snapshot,
-        Self::Preload,
-        Self::ControlPlane,
-        Self::Commit,
-        Self::Etcd,
-        Self::Kubelet,
-        Self::Addons,
-        Self::RollbackSnapshot,
-        Self::RollbackPreload,
-        Self::RollbackControlPlane,
-        Self::RollbackKubelet,
-        Self::PrepareRestore,
-        Self::Restore,
-    ];
-
-    /// Returns the name of the job, which is in the first line of its script.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Snapshot => "snapshot",
-            Self::Preload => "preload",
-            Self::ControlPlane => "control-plane",
-            Self::Commit => "commit",
-            Self::Etcd => "etcd",
-            Self::Kubelet => "kubelet",
-            Self::Addons => "addons",
-            Self::RollbackSnapshot => "rollback-snapshot",
-            Self::RollbackPreload => "rollback-preload",
-            Self::RollbackControlPlane => "rollback-control-plane",
-            Self::RollbackKubelet => "rollback-kubelet",
-            Self::PrepareRestore => "prepare-restore",
-            Self::Restore => "restore",
-        }
-    }
-
     /// Returns true if the job is part of a rollback. Other jobs do nothing once a rollback started.
     pub fn is_rollback(self) -> bool {
         matches!(
@@ -149,7 +110,6 @@ pub struct JobInput {
     pub emulated: Option<String>,
     /// Whether the upgrade replaces the kubelet of the node. If so, [`UpgradeJob::Preload`] tries the new one with the node's settings.
     pub replaces_kubelet: bool,
-    /// Whether the machine's processors are emulated.
     pub has_emulated_processors: bool,
     /// The tokens of earlier attempts. The script stops them if they are still running.
     pub stop: Vec<String>,
@@ -160,11 +120,9 @@ pub struct JobInput {
 /// Renders the files and the script of a job.
 pub fn render(input: &JobInput) -> Result<JobFiles, RenderError> {
     let work = format!("/run/seedbed/{}", input.token);
-    let mut script = String::new();
     let yes_or_no = |condition: bool| if condition { "yes" } else { "no" };
-    // The values contain no characters that need escaping.
-    for (name, value) in [
-        ("job", input.job.name()),
+    let mut script = shell::variables(&[
+        ("job", input.job.into()),
         ("upgrade", &input.upgrade),
         ("from", &input.from),
         ("to", &input.to),
@@ -175,9 +133,7 @@ pub fn render(input: &JobInput) -> Result<JobFiles, RenderError> {
         ("serial", DISK_SERIAL),
         ("work", &work),
         ("stop", &input.stop.join(" ")),
-    ] {
-        let _ = writeln!(script, "{name}='{value}'");
-    }
+    ]);
     script.push_str(PREAMBLE);
     script.push_str(&input.job.body());
     let document = upgrade_configuration(input);
@@ -218,6 +174,8 @@ fn upgrade_configuration(input: &JobInput) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use strum::VariantArray as _;
+
     use super::*;
 
     fn input(job: UpgradeJob) -> JobInput {
@@ -235,26 +193,23 @@ mod tests {
         }
     }
 
+    /// The files are parts of scripts. Only a whole one shows whether each variable is set.
     #[test]
-    fn scripts_have_valid_syntax() {
-        let jobs = UpgradeJob::ALL.map(|job| (job.name(), render(&input(job)).unwrap().script));
-        for (job, script) in jobs.into_iter().chain([(GUEST_INFO_NAME, GUEST_INFO_SCRIPT.to_owned())]) {
-            let file = tempfile(&script);
-            let read = std::process::Command::new("bash").arg("-n").arg(&file).output().unwrap();
-            std::fs::remove_file(&file).unwrap();
-            assert!(read.status.success(), "{job:?}: {}", String::from_utf8_lossy(&read.stderr));
+    fn whole_scripts_pass_shellcheck() {
+        let jobs = UpgradeJob::VARIANTS.iter().map(|job| render(&input(*job)).unwrap().script);
+        for script in jobs.chain([GUEST_INFO_SCRIPT.to_owned(), crate::etcd_recovery::render("t").script]) {
+            let mut file = tempfile::NamedTempFile::new().unwrap();
+            std::io::Write::write_all(&mut file, script.as_bytes()).unwrap();
+            let mut shellcheck = std::process::Command::new("shellcheck");
+            let found =
+                shellcheck.args(["--shell=bash", "--include=SC2154"]).arg(file.path()).output().unwrap();
+            assert!(found.status.success(), "{}", String::from_utf8_lossy(&found.stdout));
         }
-    }
-
-    fn tempfile(content: &str) -> std::path::PathBuf {
-        let path = std::env::temp_dir().join(format!("seedbed-upgrade-{}.sh", std::process::id()));
-        std::fs::write(&path, content).unwrap();
-        path
     }
 
     #[test]
     fn only_etcd_job_upgrades_etcd() {
-        for job in UpgradeJob::ALL {
+        for &job in UpgradeJob::VARIANTS {
             let files = render(&input(job)).unwrap().files;
             let text = String::from_utf8(files[0].content.clone()).unwrap();
             assert_eq!(text.contains("etcdUpgrade: true"), job == UpgradeJob::Etcd, "{job:?}");
@@ -274,7 +229,7 @@ mod tests {
 
     #[test]
     fn rollback_jobs_mark_upgrade_as_rolled_back() {
-        for job in UpgradeJob::ALL {
+        for &job in UpgradeJob::VARIANTS {
             let script = render(&input(job)).unwrap().script;
             let expected = if job.is_rollback() { "rollback='yes'\n" } else { "rollback='no'\n" };
             assert!(script.contains(expected), "{job:?}");

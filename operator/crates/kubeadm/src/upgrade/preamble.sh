@@ -47,6 +47,7 @@ is_listening() { grep -q -e "$1" /proc/net/tcp /proc/net/tcp6; }
 # kill_old_api_server [COMMAND...]: kills the running API server in the background, five seconds after it stops listening. By then it has
 # closed all connections except watches. Without this, it would keep waiting for its watches until the kubelet kills it after 30 seconds,
 # and the cluster would have no API server in the meantime. The command runs when the new API server is ready.
+# shellcheck disable=SC2120 # control-plane.sh passes a command
 kill_old_api_server() {
   local address old heard=0 closed=0
   address=$(listen_pattern)

@@ -120,3 +120,9 @@ pub fn scratch(name: &str) -> PathBuf {
     fs::create_dir_all(&directory).unwrap();
     directory
 }
+
+/// Returns the argument of `--skip-phases` for each `kubeadm init` of a script.
+pub fn skipped_phases(script: &str) -> Vec<&str> {
+    let line = script.lines().find_map(|line| line.strip_prefix("skipped_phases=('")?.strip_suffix("')"));
+    line.unwrap().split("' '").collect()
+}

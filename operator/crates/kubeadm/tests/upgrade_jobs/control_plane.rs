@@ -110,7 +110,7 @@ fn api_server_manifest_waits_for_removal_of_old_pod() {
     let mut job = Running::start(&guest, UpgradeJob::RollbackControlPlane);
     until("the manifest was not removed", &mut || !guest.has("etc/kubernetes/manifests/kube-apiserver.yaml"));
     thread::sleep(Duration::from_millis(500));
-    fs::remove_dir_all(guest.0.join("var/lib/kubelet/pods/last")).unwrap();
+    fs::remove_dir_all(guest.0.path().join("var/lib/kubelet/pods/last")).unwrap();
     job.ends();
     assert!(!guest.has("unfinished"), "the manifest was written too early");
 }

@@ -3,9 +3,8 @@
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -118,22 +117,12 @@ exit 1
 "#;
 const NOTHING: &str = "exit 0\n";
 
-pub struct Guest(pub PathBuf);
-
-impl Drop for Guest {
-    fn drop(&mut self) {
-        // If this fails, the directory stays in the directory for temporary files.
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
+pub struct Guest(pub tempfile::TempDir);
 
 impl Guest {
     /// Creates an upgraded control plane node with the snapshot of its old state.
     pub fn upgraded() -> Self {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::SeqCst);
-        let name = format!("seedbed-restore-{}-{number}", std::process::id());
-        let guest = Self(std::env::temp_dir().join(name));
+        let guest = Self(tempfile::tempdir().unwrap());
         for (name, text) in [
             ("ctr", CTR),
             ("mv", MV),
@@ -160,7 +149,7 @@ impl Guest {
         guest.program(&format!("{home}/saved/etcdutl"), ETCDUTL);
         let digest = Sha256::digest(OBJECTS);
         let snapshot = [OBJECTS.as_bytes(), digest.as_slice()].concat();
-        fs::write(guest.0.join(home).join("saved/etcd.db"), snapshot).unwrap();
+        fs::write(guest.0.path().join(home).join("saved/etcd.db"), snapshot).unwrap();
         guest.put("var/lib/etcd/member/db", "all objects of now");
         for (name, version) in [("usr/bin", "new"), (&format!("{home}/before"), "old")] {
             for program in ["kubeadm", "kubectl", "kubelet"] {
@@ -175,14 +164,14 @@ impl Guest {
     }
 
     pub fn put(&self, path: &str, text: &str) {
-        let path = self.0.join(path);
+        let path = self.0.path().join(path);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
     }
 
     pub fn program(&self, path: &str, text: &str) {
         self.put(path, &format!("#!/bin/bash\n{text}"));
-        fs::set_permissions(self.0.join(path), fs::Permissions::from_mode(0o755)).unwrap();
+        fs::set_permissions(self.0.path().join(path), fs::Permissions::from_mode(0o755)).unwrap();
     }
 
     /// Opens the port of the API server.
@@ -197,11 +186,11 @@ impl Guest {
     }
 
     pub fn read(&self, path: &str) -> String {
-        fs::read_to_string(self.0.join(path)).unwrap_or_default()
+        fs::read_to_string(self.0.path().join(path)).unwrap_or_default()
     }
 
     pub fn has(&self, path: &str) -> bool {
-        self.0.join(path).exists()
+        self.0.path().join(path).exists()
     }
 
     /// Runs the job, and kills it before the n-th command that changes something.
@@ -237,7 +226,7 @@ impl Guest {
             "/dev/disk/",
             "/proc/$",
         ] {
-            script = script.replace(directory, &format!("{}{directory}", self.0.display()));
+            script = script.replace(directory, &format!("{}{directory}", self.0.path().display()));
         }
         if let Some(number) = killed_at {
             let trap = format!("set -T\nleft={number}\n{TRAP}");
@@ -247,7 +236,7 @@ impl Guest {
         let path_with_fakes = |directory: &Path| format!("{0}/fake:{0}/usr/bin:{path}", directory.display());
         let mut command = Command::new("bash");
         command.args(["-c", &script]);
-        command.env("ROOT", &self.0).env("PATH", path_with_fakes(&self.0));
+        command.env("ROOT", self.0.path()).env("PATH", path_with_fakes(self.0.path()));
         command
     }
 

@@ -12,7 +12,7 @@ const FLAGS: &str = "var/lib/kubelet/kubeadm-flags.env";
 /// Prepares a node of the old version with the preloaded binaries of the new one.
 fn preloaded(guest: &Guest) {
     const HOME: &str = "var/lib/seedbed/upgrades/u";
-    fs::remove_dir_all(guest.0.join(HOME).join("before")).unwrap();
+    fs::remove_dir_all(guest.0.path().join(HOME).join("before")).unwrap();
     for program in ["kubeadm", "kubectl", "kubelet"] {
         guest.program(&format!("usr/bin/{program}"), "echo Kubernetes v-old\n");
         guest.program(&format!("{HOME}/bin/{program}"), "echo Kubernetes v-new\n");

@@ -25,7 +25,7 @@ const NEW_KUBE_PROXY: &str = r#"if grep -q Gone "$2"; then echo 'Error: failed c
 /// Creates a control plane node of the old version with the upgrade disk of the new one.
 fn old_node() -> Guest {
     let guest = Guest::upgraded();
-    fs::remove_dir_all(guest.0.join(HOME)).unwrap();
+    fs::remove_dir_all(guest.0.path().join(HOME)).unwrap();
     guest.program("fake/mount", "cp -r \"$ROOT/disk/.\" \"${@: -1}\"\n");
     guest.program("fake/umount", "");
     guest.put("dev/disk/by-id/virtio-seedbed-upgrade", "");
@@ -111,7 +111,7 @@ fn settings_that_the_new_version_rejects_fail_the_preload() {
 #[test]
 fn rejected_settings_of_a_worker_are_those_of_its_pool() {
     let guest = old_node();
-    fs::remove_file(guest.0.join("etc/kubernetes/admin.conf")).unwrap();
+    fs::remove_file(guest.0.path().join("etc/kubernetes/admin.conf")).unwrap();
     guest.put("kubelet-config", "featureGates: {Gone: true}\n");
     let log = guest.fails(UpgradeJob::Preload);
     assert!(log.contains("correct them in spec.kubeadm of its NodePool"), "{log}");

@@ -37,16 +37,16 @@ fn damaged_snapshot_stops_restore_before_any_change() {
     const SAVED: &str = "var/lib/seedbed/upgrades/u/saved";
     let damages: [(&str, Damage); 6] = [
         ("found no snapshot in", |guest| {
-            fs::remove_dir_all(guest.0.join(SAVED)).unwrap();
+            fs::remove_dir_all(guest.0.path().join(SAVED)).unwrap();
         }),
         ("etcdutl is missing or empty", |guest| {
-            fs::remove_file(guest.0.join(SAVED).join("etcdutl")).unwrap();
+            fs::remove_file(guest.0.path().join(SAVED).join("etcdutl")).unwrap();
         }),
         ("kube-scheduler.yaml is missing or empty", |guest| {
             guest.put(&format!("{SAVED}/kubernetes/manifests/kube-scheduler.yaml"), "");
         }),
         ("etcd.db is corrupt: found SHA-256", |guest| {
-            let path = guest.0.join(SAVED).join("etcd.db");
+            let path = guest.0.path().join(SAVED).join("etcd.db");
             let mut bytes = fs::read(&path).unwrap();
             bytes[3] ^= 1;
             fs::write(path, bytes).unwrap();

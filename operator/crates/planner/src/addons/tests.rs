@@ -26,7 +26,6 @@ fn delete(name: &str, revision: &str) -> AddonAction {
     AddonAction::DeleteJob(name.into(), revision.into())
 }
 
-/// Returns the observation of a cluster with a Ready node.
 fn with_jobs(jobs: &[AddonJob]) -> AddonObservation {
     AddonObservation { jobs: jobs.to_vec(), has_certificate: true, node_ready: true }
 }

@@ -39,12 +39,10 @@ impl Outage {
     }
 }
 
-/// A restart that a user requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Restart {
     /// Shut the guest down first.
     Clean,
-    /// Cut the power.
     PowerCut,
 }
 

@@ -10,13 +10,11 @@ use crate::Observed;
 use crate::decision::{self, RequeueHint, wait};
 
 crate::effect::effects! {
-    /// An effect on the settings of a machine.
+    #[derive(Copy)]
     pub enum Effect of "DevMachine" {
         /// Annotate a machine of an earlier operator with the hashes that tell what can change in place.
         RecordTemplate => "recording the machine's template",
-        /// Record the next job in the status.
         PersistSettings => "recording the next update of the node's settings",
-        /// Start the job in the guest.
         StartSettingsJob => "updating the node's settings",
         /// Record that the job succeeded.
         RecordSettingsSuccess => "recording that the node's settings are updated",
@@ -25,7 +23,6 @@ crate::effect::effects! {
     }
 }
 
-/// The observed state of a machine's settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Settings {
     /// The machine has the cluster's settings, or it is unknown which it was created with.
@@ -38,7 +35,6 @@ pub enum Settings {
     Postponed(RequeueHint),
     /// A job is recorded.
     Updating {
-        /// Its state in the guest.
         job: Observed<Job>,
         /// Whether the cluster's settings have changed again since.
         superseded: bool,

@@ -151,7 +151,7 @@ fn only_machine_without_address_waits_for_capacity() {
 fn failed_observation_causes_no_effect() {
     let not_seen = || "libvirtd does not answer".to_owned();
     let mut observed = new_machine(MachineRole::ControlPlane);
-    observed.domain = Observed::Unknown(not_seen());
+    observed.domain = Observed::unknown(not_seen());
     assert!(matches!(
         decide(&observed),
         Decision::Wait(Wait { reason: Reason::HostUnreachable, unknown: true, .. })
@@ -159,14 +159,14 @@ fn failed_observation_causes_no_effect() {
 
     let mut observed = new_machine(MachineRole::ControlPlane);
     run(&mut observed);
-    observed.node = Observed::Unknown(not_seen());
+    observed.node = Observed::unknown(not_seen());
     assert!(matches!(
         decide(&observed),
         Decision::Wait(Wait { reason: Reason::ChildClusterUnreachable, unknown: true, .. })
     ));
 
     observed.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Started, number: 1 });
-    observed.job = Observed::Unknown(not_seen());
+    observed.job = Observed::unknown(not_seen());
     assert!(matches!(decide(&observed), Decision::Wait(Wait { unknown: true, .. })));
 }
 
@@ -204,7 +204,7 @@ fn worker_waits_for_control_plane() {
 
 #[test]
 fn worker_joins_relaxed_cluster_after_control_plane_start() {
-    let unknown = || Observed::Unknown("connection refused".to_owned());
+    let unknown = || Observed::unknown("connection refused");
     let (standard, relaxed, no_network) =
         (JoinAfter::of(false, true), JoinAfter::of(true, true), JoinAfter::of(true, false));
     let kubeadm = Some("kubeadm has not finished on the control plane yet");
@@ -266,7 +266,7 @@ fn running_join_gets_new_token_after_control_plane_recreation() {
         (Observed::Known(true), Some(Effect::RecreateJoinToken)),
         (Observed::Known(false), None),
         // An API server that does not respond says nothing about tokens.
-        (Observed::Unknown("no answer".to_owned()), None),
+        (Observed::unknown("no answer"), None),
     ] {
         observed.join_token_missing = join_token_missing;
         match (decide(&observed), expected) {

@@ -14,9 +14,9 @@ use seedbed_crds::{
 };
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+pub use v1::{control_plane_hash, worker_hash};
 
 use crate::names::{self, SETTINGS_ANNOTATION, TEMPLATE_ANNOTATION};
-pub use v1::{control_plane_hash, worker_hash};
 
 /// File contents from Secrets, by Secret and key.
 pub type FileContents = BTreeMap<(String, String), Vec<u8>>;
@@ -24,7 +24,6 @@ pub type FileContents = BTreeMap<(String, String), Vec<u8>>;
 /// What the specs say about the machines of a control plane or of a pool.
 #[derive(Debug, Clone, Copy)]
 pub struct Template<'a> {
-    /// The cluster.
     pub cluster: &'a DevClusterSpec,
     /// The pool; none for the control plane.
     pub pool: Option<&'a NodePoolSpec>,
@@ -33,7 +32,6 @@ pub struct Template<'a> {
 }
 
 impl Template<'_> {
-    /// Returns the annotations of a machine that is created from the template.
     pub fn annotations(&self) -> BTreeMap<String, String> {
         BTreeMap::from([
             (TEMPLATE_ANNOTATION.to_owned(), self.hash()),
@@ -157,7 +155,6 @@ pub fn has_images(machine: &DevMachine, images: &[String]) -> bool {
     }
 }
 
-/// Returns the value of a machine's annotation.
 pub fn annotation<'a>(machine: &'a DevMachine, name: &str) -> Option<&'a str> {
     machine.metadata.annotations.as_ref()?.get(name).map(String::as_str)
 }

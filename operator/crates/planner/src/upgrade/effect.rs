@@ -2,14 +2,13 @@
 
 crate::effect::effects! {
     /// An effect of an upgrade. A reconcile executes at most one on each machine.
+    #[derive(Copy)]
     pub enum Effect of "ClusterUpgrade" {
         /// Add the finalizer and acquire the cluster's upgrade lock, which is also the journal.
         AcquireLock => "starting the upgrade",
         /// Attach the disk with the new release's files to the guest.
         AttachDisk => "attaching the upgrade disk",
-        /// Detach the upgrade disk from the guest.
         DetachDisk => "detaching the upgrade disk",
-        /// Start the step's job in the guest.
         StartJob => "starting the step's job in the guest",
         /// Create a snapshot of the machine's disk. New writes go to an overlay.
         CreateSnapshot => "creating a disk snapshot",
@@ -19,17 +18,13 @@ crate::effect::effects! {
         RevertToSnapshot => "reverting the disk to its snapshot",
         /// Cordon the node and record on it that this upgrade did.
         Cordon => "cordoning the node",
-        /// Evict the pods from the node.
         Evict => "evicting pods",
         /// Uncordon the node if this upgrade cordoned it.
         Uncordon => "uncordoning the node",
         /// Create the Job of a check in the cluster if it does not exist.
         CreateCheckJob => "creating the Job of a check",
-        /// Delete the Jobs of the upgrade's checks from the cluster.
         DeleteCheckJobs => "deleting the Jobs of checks",
-        /// Release the cluster's upgrade lock.
         ReleaseLock => "releasing the upgrade lock",
-        /// Remove the finalizer.
         RemoveFinalizer => "removing the finalizer",
     }
 }

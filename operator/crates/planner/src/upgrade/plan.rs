@@ -10,10 +10,8 @@ use seedbed_crds::{UpgradePhase, UpgradeStep, UpgradeStepState, UpgradeTarget, U
 
 use super::version::{UpgradeKind, Version};
 
-/// The machines and pools to upgrade.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct UpgradeTargets {
-    /// The name of the cluster.
     pub cluster: String,
     /// The names of the control plane machines, in upgrade order.
     pub control_planes: Vec<String>,
@@ -27,7 +25,6 @@ pub struct UpgradeTargets {
     pub etcd: Option<(String, String)>,
 }
 
-/// The plan of an upgrade.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     /// The steps, in order.

@@ -2,10 +2,8 @@
 
 use super::version::{Version, upgrade_kind};
 
-/// The observed versions of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterVersions {
-    /// The version of the API server.
     pub api_server: Version,
     /// The emulation version of the API server, such as `1.35`, if it reports one.
     pub emulation_version: Option<String>,
@@ -13,11 +11,9 @@ pub struct ClusterVersions {
     pub configured: Version,
     /// Whether kubeadm's `ClusterConfiguration` sets an emulation version.
     pub emulates: bool,
-    /// The versions of the kubelets.
     pub kubelets: Vec<Version>,
 }
 
-/// The progress of an upgrade.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Progress {
     /// The version before the upgrade.

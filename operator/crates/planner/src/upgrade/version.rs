@@ -8,11 +8,8 @@ pub const MAX_KUBELET_SKEW: u32 = 3;
 /// A Kubernetes version. Pre-release and build suffixes are ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {
-    /// The major version.
     pub major: u32,
-    /// The minor version.
     pub minor: u32,
-    /// The patch version.
     pub patch: u32,
 }
 
@@ -37,7 +34,6 @@ impl fmt::Display for Version {
     }
 }
 
-/// The kind of an upgrade.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UpgradeKind {
     /// An upgrade to a newer patch version.

@@ -4,16 +4,13 @@ use super::execution::Outcome;
 use super::version::Version;
 use crate::Observed;
 
-/// The observed versions and upgrades of a cluster.
 #[derive(Debug, Clone)]
 pub struct VersionObservation {
-    /// The name of the cluster.
     pub cluster: String,
     /// The generation of the cluster's spec.
     pub generation: i64,
     /// The version in the cluster's spec.
     pub desired: Version,
-    /// The version of the API server.
     pub running: Observed<Version>,
     /// The versions of all Kubernetes releases.
     pub releases: Vec<Version>,
@@ -21,16 +18,13 @@ pub struct VersionObservation {
     pub upgrades: Vec<Upgrade>,
 }
 
-/// An upgrade of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Upgrade {
-    /// The name of the upgrade.
     pub name: String,
     /// The version that the upgrade leads to.
     pub to: Version,
     /// The generation of the cluster's spec that the upgrade was created for, or `None` if a user created it.
     pub generation: Option<i64>,
-    /// Whether the upgrade was started.
     pub started: bool,
     /// The outcome of a finished upgrade.
     pub outcome: Option<Outcome>,
@@ -47,7 +41,6 @@ pub enum VersionDecision {
     Unknown(String),
     /// The upgrade with this name has not finished.
     InProgress(String),
-    /// An upgrade with this name and to this version has to be created.
     CreateUpgrade(String, Version),
     /// The upgrade with this name is obsolete and was not started: it has to be deleted.
     DeleteUpgrade(String),
@@ -76,7 +69,7 @@ pub fn decide(observed: &VersionObservation, is_taken: &dyn Fn(&str) -> bool) ->
     }
     let running = match &observed.running {
         Observed::Known(version) => *version,
-        Observed::Unknown(why) => return VersionDecision::Unknown(why.clone()),
+        Observed::Unknown(why) => return VersionDecision::Unknown(why.to_string()),
     };
     // The version is observed periodically, and can be older than the end of the last upgrade.
     let is_stale = |upgrade: &Upgrade| match upgrade.outcome {
@@ -109,7 +102,6 @@ pub fn decide(observed: &VersionObservation, is_taken: &dyn Fn(&str) -> bool) ->
     }
 }
 
-/// Returns the version of the next upgrade.
 fn next(observed: &VersionObservation, running: Version) -> Result<Version, String> {
     let desired = observed.desired;
     if desired.major != running.major {

@@ -56,9 +56,8 @@ pub fn condition(
     upgrade: Option<&str>,
 ) -> Option<ConditionUpdate> {
     let type_ = condition::ADDONS_READY;
-    let unknown = |why: &String| {
-        Some(ConditionUpdate::new(type_, Status::Unknown, Reason::ChildClusterUnreachable, why.clone()))
-    };
+    let unknown =
+        |why: &str| Some(ConditionUpdate::new(type_, Status::Unknown, Reason::ChildClusterUnreachable, why));
     if let Some((_, message)) = addons::oversized(&scope.cluster.spec).into_iter().next() {
         return Some(ConditionUpdate::new(type_, false, Reason::InvalidSpec, message));
     }

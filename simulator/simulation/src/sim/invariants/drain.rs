@@ -12,7 +12,6 @@ const DEFAULT_TIMEOUT_SECONDS: i64 = 300;
 /// How far the operator's time can be ahead of times in the API, which are in whole seconds.
 const ROUNDING: SignedDuration = SignedDuration::from_secs(1);
 
-/// Returns the drain timeout of a machine.
 pub(crate) fn timeout(seed: &Objects<'_>, machine: &Value) -> SignedDuration {
     let pool = owner(machine, "NodePool").and_then(|pool| seed.by_uid("NodePool", &pool));
     let seconds = pool.and_then(|pool| pool["spec"]["drainTimeoutSeconds"].as_i64());

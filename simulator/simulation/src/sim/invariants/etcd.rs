@@ -4,7 +4,8 @@ use std::net::Ipv4Addr;
 
 use serde_json::Value;
 
-use super::{InvariantChecker, is_being_deleted};
+use super::InvariantChecker;
+use super::state::is_being_deleted;
 use crate::sim::api_address;
 use crate::sim::queries::{Objects, path, uid};
 

@@ -2,21 +2,50 @@
 
 use std::time::Duration;
 
-use seedbed_hypervisor::{Inventory, Owner};
+use seedbed_hypervisor::{Inventory, Owner, Verb};
 use seedbed_simulated_apiserver::{Change, Event};
 
 use super::State;
 use crate::call::Call;
 use crate::sim::queries::{Objects, owner, path};
 
-/// Calls that create something on a host.
-pub(super) const CREATIONS: [&str; 5] =
-    ["ensure_network", "create_volume", "upload_volume", "define_domain", "start_domain"];
+pub(super) fn is_creation(call: &Call) -> bool {
+    call.host_verb.is_some_and(|verb| match verb {
+        Verb::EnsureNetwork
+        | Verb::CreateVolume
+        | Verb::UploadVolume
+        | Verb::DefineDomain
+        | Verb::StartDomain => true,
+        Verb::ReserveAddress
+        | Verb::ReleaseAddress
+        | Verb::DeleteNetwork
+        | Verb::DeleteVolume
+        | Verb::DestroyDomain
+        | Verb::UndefineDomain
+        | Verb::DisownDomain
+        | Verb::DisownNetwork
+        | Verb::AttachDisk
+        | Verb::DetachDisk
+        | Verb::AgentCommand
+        | Verb::ShutdownDomain
+        | Verb::SuspendDomain
+        | Verb::ResizeDomain
+        | Verb::SetLink
+        | Verb::CreateSnapshot
+        | Verb::CommitSnapshot
+        | Verb::RevertToSnapshot
+        | Verb::Host
+        | Verb::Inventory
+        | Verb::Domain
+        | Verb::Network
+        | Verb::Volume => false,
+    })
+}
 
 /// Returns the violation if a call creates something for a machine that no longer exists, because nothing would delete
 /// it.
 pub(super) fn creation_without_machine(call: &Call, objects: &Objects<'_>, state: &State) -> Option<String> {
-    if call.is_late || !CREATIONS.contains(&call.verb.as_str()) {
+    if call.is_late || !is_creation(call) {
         return None;
     }
     let owner = call.owner.as_ref().and_then(|owner| owner.machine_uid.as_deref());

@@ -10,7 +10,7 @@ use crate::DomainSpec;
 const INIT: &str = "/usr/lib/seedbed/container-init";
 /// Process 1 of a container machine with extra disks, which executes [`INIT`]. It is not in the guest image, so that
 /// images of earlier versions can have extra disks.
-const INIT_WITH_DISKS: &str = include_str!("../container-disks.sh");
+const INIT_WITH_DISKS: &str = include_str!("../containers/init-with-disks.sh");
 /// Directory in a container machine with the host's raw images, read-only.
 pub(crate) const IMAGES_DIR: &str = "/var/lib/seedbed/images";
 /// Environment variable that passes the number of processors to [`INIT`].

@@ -40,7 +40,6 @@ pub(crate) struct DomainXml {
     pub without_apparmor: bool,
 }
 
-/// A disk in the XML of a domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DiskXml {
     /// Target device in the domain, such as `vda`.
@@ -76,7 +75,6 @@ pub(crate) struct NicXml {
 pub(crate) enum Driver {
     /// Virtual machines of QEMU.
     Qemu,
-    /// Containers (LXC).
     Lxc,
     /// libvirt's test driver, which keeps its domains in memory.
     Test,

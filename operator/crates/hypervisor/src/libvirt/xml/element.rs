@@ -2,12 +2,6 @@
 
 use std::fmt::Display;
 
-use quick_xml::XmlVersion;
-use quick_xml::escape::resolve_xml_entity;
-use quick_xml::events::{BytesStart, Event};
-use quick_xml::name::ResolveResult;
-use quick_xml::reader::NsReader;
-
 /// Why XML cannot be rendered or parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum XmlError {
@@ -73,7 +67,6 @@ impl Element {
         self.children.iter().filter(move |child| child.name == name)
     }
 
-    /// Returns the value of an attribute.
     pub(crate) fn value(&self, attribute: &str) -> Option<&str> {
         self.attributes.iter().find(|(name, _)| name == attribute).map(|(_, value)| value.as_str())
     }
@@ -112,60 +105,24 @@ impl Element {
 
     /// Parses a document and returns its root element.
     pub(crate) fn parse(xml: &str) -> Result<Self, XmlError> {
-        let mut reader = NsReader::from_str(xml);
-        // The first element is the parent of the root.
-        let mut open = vec![Self::default()];
-        loop {
-            let (namespace, event) =
-                reader.read_resolved_event().map_err(|error| XmlError::Syntax(error.to_string()))?;
-            let top = open.len() - 1;
-            match event {
-                Event::Start(start) => open.push(element(&namespace, &start)?),
-                Event::Empty(start) => open[top].children.push(element(&namespace, &start)?),
-                Event::End(_) => {
-                    if let Some(closed) = open.pop()
-                        && let Some(parent) = open.last_mut()
-                    {
-                        parent.children.push(closed);
-                    }
-                }
-                Event::Text(text) => open[top].text.push_str(&text.xml10_content()),
-                Event::CData(text) => open[top].text.push_str(&text.xml10_content()),
-                Event::GeneralRef(reference) => {
-                    let character =
-                        reference.resolve_char_ref().map_err(|error| XmlError::Syntax(error.to_string()))?;
-                    match (character, resolve_xml_entity(&reference)) {
-                        (Some(character), _) => open[top].text.push(character),
-                        (None, Some(text)) => open[top].text.push_str(text),
-                        (None, None) => {
-                            return Err(XmlError::Syntax(format!("unknown entity {}", &*reference)));
-                        }
-                    }
-                }
-                Event::Eof => break,
-                Event::Comment(_) | Event::Decl(_) | Event::PI(_) | Event::DocType(_) => {}
+        let document = roxmltree::Document::parse(xml).map_err(|error| match error {
+            roxmltree::Error::NoRootNode => {
+                XmlError::Content { found: "nothing".to_owned(), expected: "a root element".to_owned() }
             }
-        }
-        open.pop().and_then(|mut holder| holder.children.pop()).ok_or_else(|| XmlError::Content {
-            found: "nothing".to_owned(),
-            expected: "a root element".to_owned(),
-        })
+            error => XmlError::Syntax(error.to_string()),
+        })?;
+        Ok(Self::of(document.root_element()))
     }
-}
 
-fn element(namespace: &ResolveResult<'_>, start: &BytesStart<'_>) -> Result<Element, XmlError> {
-    let mut element = Element::new(start.local_name().as_ref());
-    if let ResolveResult::Bound(namespace) = namespace {
-        element.namespace = Some(namespace.as_ref().to_owned());
+    fn of(node: roxmltree::Node<'_, '_>) -> Self {
+        Self {
+            name: node.tag_name().name().to_owned(),
+            namespace: node.tag_name().namespace().map(str::to_owned),
+            attributes: node.attributes().map(|a| (a.name().to_owned(), a.value().to_owned())).collect(),
+            text: node.children().filter(roxmltree::Node::is_text).filter_map(|text| text.text()).collect(),
+            children: node.children().filter(roxmltree::Node::is_element).map(Self::of).collect(),
+        }
     }
-    for attribute in start.attributes() {
-        let attribute = attribute.map_err(|error| XmlError::Syntax(error.to_string()))?;
-        let value = attribute
-            .normalized_value(XmlVersion::Implicit1_0)
-            .map_err(|error| XmlError::Syntax(error.to_string()))?;
-        element.attributes.push((attribute.key.as_ref().to_owned(), value.into_owned()));
-    }
-    Ok(element)
 }
 
 /// Escapes text for elements and quoted attributes. Unescaped line breaks and tabs would be lost in

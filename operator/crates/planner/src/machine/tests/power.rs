@@ -117,7 +117,7 @@ fn machine_with_an_outage_is_deleted_without_a_drain() {
     let mut observed = MachineDeletion { has_outage: true, ..running_machine() };
     assert_eq!(run_deletion(&mut observed)[..2], [Effect::DeleteNode, Effect::PowerOff]);
     // The API server may run on this machine.
-    let node = Observed::Unknown("connection refused".to_owned());
+    let node = Observed::unknown("connection refused");
     let observed = MachineDeletion { has_outage: true, node, ..running_machine() };
     assert_eq!(decide_deletion(&observed), Decision::Run(Effect::PowerOff));
 }

@@ -5,14 +5,10 @@ use seedbed_crds::{UpgradeStep, UpgradeStepState as State};
 
 use super::{Outcome, UpgradeState};
 
-/// An event of an upgrade.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpgradeEvent {
-    /// The reason of the event.
     pub reason: Reason,
-    /// Whether the type of the event is Warning.
     pub is_warning: bool,
-    /// The message of the event.
     pub message: String,
 }
 

@@ -18,7 +18,6 @@ const GUEST_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 pub enum Job {
     /// The job was never started.
     NotStarted,
-    /// The job is running.
     Running,
     /// The job succeeded, in this attempt or an earlier one.
     Succeeded,
@@ -28,28 +27,23 @@ pub enum Job {
     Interrupted,
 }
 
-/// The node of a machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     /// The version of the kubelet.
     pub kubelet: String,
-    /// Whether the node is Ready.
     pub ready: bool,
     /// Whether the node is cordoned, by anyone.
     pub cordoned: bool,
-    /// Whether this upgrade cordoned the node.
     pub cordoned_by_us: bool,
 }
 
 /// A machine that the current step changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Machine {
-    /// The name of the machine.
     pub name: String,
     /// Since when the machine is drained, runs its job, waits for its node or cannot be observed. An operator that
     /// restarts counts from its start.
     pub since: Timestamp,
-    /// The step's job in the guest.
     pub job: Observed<Job>,
     /// Whether the upgrade disk is attached.
     pub attached: Observed<bool>,
@@ -57,7 +51,6 @@ pub struct Machine {
     pub has_snapshot: Observed<Option<bool>>,
     /// Whether the status records that the machine's disk has to be reverted.
     pub reverts_disk: bool,
-    /// The machine's node.
     pub node: Observed<Option<Node>>,
     /// The progress of the drain. Only observed if the step waits for it.
     pub drain: Observed<Drain>,
@@ -68,9 +61,7 @@ pub struct Machine {
 pub(super) enum MachineAction {
     /// Nothing: the step is done on this machine.
     Done,
-    /// Execute this effect.
     Run(Effect),
-    /// Wait.
     Wait(Wait),
     /// Revert the machine's disk, because the step failed for this reason.
     Revert(String),
@@ -78,12 +69,10 @@ pub(super) enum MachineAction {
     Failed(String),
 }
 
-/// The current attempt of a step.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct AttemptInfo {
     /// How long the attempt has been running.
     pub(super) since: SignedDuration,
-    /// The number of the attempt.
     pub(super) number: i32,
 }
 
@@ -198,7 +187,9 @@ impl Machine {
             Observed::Known(Job::Failed(log)) if attempt.number >= MAX_ATTEMPTS => {
                 MachineAction::Revert(log.clone())
             }
-            Observed::Unknown(why) if attempt.since >= GUEST_TIMEOUT => MachineAction::Revert(why.clone()),
+            Observed::Unknown(why) if attempt.since >= GUEST_TIMEOUT => {
+                MachineAction::Revert(why.to_string())
+            }
             _ => self.job(),
         }
     }
@@ -240,7 +231,7 @@ impl Machine {
                 );
                 return wait(Reason::NodeNotRegistered, message);
             }
-            Observed::Unknown(why) => return wait(Reason::ChildClusterUnreachable, why.clone()),
+            Observed::Unknown(why) => return wait(Reason::ChildClusterUnreachable, why.to_string()),
         };
         if node.kubelet == to && node.ready {
             return match &self.job {
@@ -273,7 +264,7 @@ impl Machine {
             return MachineAction::Run(Effect::Cordon);
         }
         match &self.drain {
-            Observed::Unknown(why) => wait(Reason::ChildClusterUnreachable, why.clone()),
+            Observed::Unknown(why) => wait(Reason::ChildClusterUnreachable, why.to_string()),
             Observed::Known(drain) if drain.remaining == 0 => MachineAction::Run(Effect::StartJob),
             Observed::Known(_) => MachineAction::Run(Effect::Evict),
         }

@@ -5,7 +5,9 @@
 //! that the next reconcile can continue after a crash in between. Each attempt has a token, by which a guest
 //! knows whether its job was started.
 
+mod action;
 mod events;
+pub mod health;
 mod machine;
 mod recover;
 mod restore;
@@ -16,22 +18,21 @@ mod tests;
 
 use std::time::Duration;
 
+use action::StepAction;
+pub use events::{UpgradeEvent, events_between};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+pub use machine::{Job, Machine, Node};
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{
     RollbackCause, UnknownValue, UpgradePhase, UpgradeRollback, UpgradeStep, UpgradeStepState as State,
     UpgradeTargetKind,
 };
+pub use soak::{Check, ChildJobState, SoakObservation};
 
 use super::effect::Effect;
-use crate::Observed;
 use crate::decision::{Decision, RequeueHint, Wait, stalled};
-use crate::names;
-pub use events::{UpgradeEvent, events_between};
-pub use machine::{Job, Machine, Node};
-pub use soak::{Check, ChildJobState, SoakObservation};
-use step::StepAction;
+use crate::{Observed, names};
 
 /// How many times a step is tried. After that, the upgrade is rolled back if possible, and otherwise needs
 /// the user.
@@ -40,10 +41,8 @@ pub const MAX_ATTEMPTS: i32 = 3;
 const INITIAL_BACKOFF: SignedDuration = SignedDuration::from_secs(10);
 const MAX_BACKOFF: SignedDuration = SignedDuration::from_mins(10);
 
-/// The stored state of an upgrade.
 #[derive(Debug, Clone, PartialEq)]
 pub struct UpgradeState {
-    /// The UID of the upgrade.
     pub uid: String,
     /// The steps, in order.
     pub steps: Vec<UpgradeStep>,
@@ -263,7 +262,6 @@ impl UpgradeState {
         })
     }
 
-    /// Returns true if the upgrade created Jobs for checks.
     pub fn has_started_checks(&self) -> bool {
         let mut baselines = self.steps.iter().filter_map(|step| step.soak_baseline.as_ref());
         baselines.any(|baseline| !baseline.jobs.is_empty())

@@ -9,10 +9,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{CheckJobStatus, PodRestarts, RequestCounts, SoakBaseline, UpgradeStep};
 
-use super::step::StepAction;
+use super::action::StepAction;
 use super::{Health, UpgradeObservation, Wait};
-use crate::Observed;
 use crate::upgrade::effect::Effect;
+use crate::{Cause, Observed};
 
 /// How long the cluster can be unhealthy during the soak. Leaders change, and a busy API server responds
 /// late.
@@ -40,44 +40,35 @@ const CHECK_TIMEOUT: SignedDuration = SignedDuration::from_mins(45);
 /// The observed state of the control plane during the soak.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SoakObservation {
-    /// The number of container restarts, by pod name.
     pub restarts: Observed<BTreeMap<String, i64>>,
     /// The requests that the API server has answered since its start.
     pub requests: Observed<RequestCounts>,
-    /// The results of the user's checks, by name.
     pub checks: Vec<(String, Check)>,
     /// Why a pod of a check's Job does not run or has failed, by the name of the check.
     pub pod_problems: BTreeMap<String, String>,
 }
 
-/// The result of one of the user's checks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Check {
     /// An HTTP request. The error says why the response does not pass.
     Probe(Result<(), String>),
-    /// A Job.
     Job(Observed<ChildJobState>),
 }
 
-/// The state of a check's Job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChildJobState {
     /// The Job does not exist.
     NotStarted,
-    /// The Job is running.
     Running,
-    /// The Job is Complete.
     Complete,
-    /// The Job failed, with this message.
     Failed(String),
 }
 
 impl SoakObservation {
-    /// Creates an observation that failed for this reason.
-    pub fn unknown(why: &str) -> Self {
+    pub fn unknown(why: Cause) -> Self {
         Self {
-            restarts: Observed::Unknown(why.to_owned()),
-            requests: Observed::Unknown(why.to_owned()),
+            restarts: Observed::Unknown(why.clone()),
+            requests: Observed::Unknown(why),
             checks: Vec::new(),
             pod_problems: BTreeMap::new(),
         }
@@ -256,7 +247,7 @@ fn temporary_failure(baseline: &SoakBaseline, observed: &UpgradeObservation) -> 
     }
     let monitored = &observed.monitored;
     match &monitored.restarts {
-        Observed::Unknown(why) => return Some(why.clone()),
+        Observed::Unknown(why) => return Some(why.to_string()),
         Observed::Known(found) => {
             let is_missing = |start: &&PodRestarts| !found.contains_key(&start.pod);
             if let Some(missing) = baseline.restarts.iter().find(is_missing) {
@@ -265,7 +256,7 @@ fn temporary_failure(baseline: &SoakBaseline, observed: &UpgradeObservation) -> 
         }
     }
     match &monitored.requests {
-        Observed::Unknown(why) => return Some(why.clone()),
+        Observed::Unknown(why) => return Some(why.to_string()),
         Observed::Known(found) => {
             if let Some(why) = baseline.requests.as_ref().and_then(|start| error_rate(start, found)) {
                 return Some(why);
@@ -311,7 +302,7 @@ mod tests {
         SoakObservation {
             restarts: Observed::Known(restarts.collect()),
             requests: Observed::Known(requests),
-            ..SoakObservation::unknown("")
+            ..SoakObservation::unknown("".into())
         }
     }
 
@@ -380,7 +371,7 @@ mod tests {
     #[test]
     fn failed_observation_keeps_baseline() {
         let first = baseline(&monitored(&[("a", 1)], counts(1, 100, 2)));
-        let unknown = SoakObservation::unknown("no route");
+        let unknown = SoakObservation::unknown("no route".into());
         assert_eq!(update_baseline(&first, &unknown, Timestamp::UNIX_EPOCH), first);
     }
 

@@ -4,13 +4,13 @@ use std::fmt::Display;
 
 use jiff::{SignedDuration, Timestamp};
 use seedbed_crds::conditions::Reason;
-use seedbed_crds::{SoakBaseline, UpgradePhase, UpgradeStep, UpgradeTargetKind};
+use seedbed_crds::{UpgradePhase, UpgradeStep, UpgradeTargetKind};
 
+use super::action::StepAction;
 use super::machine::{self, AttemptInfo, Task};
 use super::soak::soak;
 use super::{Health, Machine, UpgradeObservation, Wait};
 use crate::Observed;
-use crate::upgrade::effect::Effect;
 use crate::upgrade::execution::Job;
 
 /// The timeout of a job. It is not an estimate, it only ends jobs that hang.
@@ -23,27 +23,6 @@ const VERIFY_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 const ADDONS_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 /// How long a machine can wait for something other than its job before it needs the user.
 const WAIT_TIMEOUT: SignedDuration = SignedDuration::from_mins(30);
-
-/// What a step does next.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum StepAction {
-    /// Store the step as done.
-    Done,
-    /// Store the step as failed, for this reason.
-    Failed(String),
-    /// Store the baseline of the monitored cluster.
-    PersistBaseline(SoakBaseline),
-    /// Store since when the cluster is unhealthy, or that it is healthy again.
-    PersistUnhealthySince(Option<Timestamp>),
-    /// Roll back the upgrade, because the cluster was unhealthy for too long.
-    SoakFailed(String),
-    /// Execute these effects on the machines with these names.
-    Run(Vec<(String, Effect)>),
-    /// Store that the disk of the machine with this name has to be reverted, for this reason.
-    Revert(String, String),
-    /// Wait.
-    Wait(Wait),
-}
 
 /// Decides what a running step does next.
 pub(super) fn run_step(

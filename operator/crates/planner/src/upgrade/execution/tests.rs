@@ -40,8 +40,8 @@ impl Guests {
         if self.silent.contains(name) {
             let why = || "the guest does not respond".to_owned();
             return Machine {
-                job: Observed::Unknown(why()),
-                node: Observed::Unknown(why()),
+                job: Observed::unknown(why()),
+                node: Observed::unknown(why()),
                 ..self.answering(name, Job::NotStarted)
             };
         }
@@ -128,7 +128,7 @@ impl Trial {
             monitored: SoakObservation {
                 restarts: Observed::Known([("kube-scheduler-demo-cp-0".to_owned(), 1)].into()),
                 requests: Observed::Known(RequestCounts { process_started: 1, total: 1000, failed: 30 }),
-                ..SoakObservation::unknown("")
+                ..SoakObservation::unknown("".into())
             },
             log: Vec::new(),
         }
@@ -251,7 +251,6 @@ impl Trial {
         }
     }
 
-    /// Starts the Job of a check.
     fn start_check(&mut self, step: &UpgradeStep, name: &str) {
         let jobs = step.soak_baseline.as_ref().map_or(&[][..], |baseline| &baseline.jobs);
         assert!(jobs.iter().any(|job| job.check == name), "Job is not stored");
@@ -786,7 +785,7 @@ fn persistent_server_errors_fail_the_soak() {
 fn failed_observations_fail_the_soak() {
     let mut trial = Trial::new(0, 1);
     trial.until_soak();
-    trial.monitored = SoakObservation::unknown("no route to host");
+    trial.monitored = SoakObservation::unknown("no route to host".into());
     let why = trial.rollback_message();
     assert!(why.contains("no route to host"), "{why}");
 }
@@ -796,7 +795,7 @@ fn operator_restart_during_soak_changes_nothing() {
     let mut trial = Trial::new(0, 1);
     trial.until_soak();
     trial.health = Health::NotChecked;
-    trial.monitored = SoakObservation::unknown("not observed yet");
+    trial.monitored = SoakObservation::unknown("not observed yet".into());
     let before = trial.upgrade.clone();
     for _ in 0..10 {
         assert_eq!(trial.reconcile(), None);

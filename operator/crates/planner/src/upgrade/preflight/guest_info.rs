@@ -46,7 +46,6 @@ pub enum DiskUse {
 /// What a control plane reports in addition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ControlPlaneInfo {
-    /// The certificates of the control plane.
     pub certificates: Vec<Certificate>,
     /// The etcd member of the control plane.
     pub etcd: EtcdInfo,
@@ -55,7 +54,6 @@ pub struct ControlPlaneInfo {
 /// A certificate of a control plane.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Certificate {
-    /// The path of the certificate's file.
     pub file: String,
     /// Whether the certificate belongs to a certificate authority.
     pub is_ca: bool,

@@ -14,17 +14,12 @@ use crate::upgrade::version::Version;
 /// The observed state that the preflight checks need.
 #[derive(Debug, Clone)]
 pub struct PreflightInput {
-    /// The name of the cluster.
     pub cluster: String,
-    /// The name of the cluster's host.
     pub host: String,
-    /// The version of the API server.
     pub from: Observed<Version>,
-    /// The version to upgrade to.
     pub to: Version,
     /// The versions of etcd in both releases, or `None` if one of them is unknown.
     pub etcd: Option<(String, String)>,
-    /// Whether the cluster is paused.
     pub paused: bool,
     /// Whether the cluster is Ready. The error says why it is not.
     pub ready: Observed<Result<(), String>>,
@@ -36,15 +31,11 @@ pub struct PreflightInput {
     pub release: Observed<ReleaseAvailability>,
     /// Whether the host has capacity for the snapshots. The error contains the numbers.
     pub capacity: Observed<Result<(), String>>,
-    /// The results of the user's own checks.
     pub checks: Vec<CheckResult>,
-    /// The names of the control plane machines.
     pub control_planes: Vec<String>,
-    /// The names of all machines.
     pub machines: Vec<String>,
     /// The machines that a user halted, suspended or isolated.
     pub outages: Vec<(String, Outage)>,
-    /// The nodes of the cluster.
     pub nodes: Observed<Vec<NodeSummary>>,
     /// What the cluster's API reports.
     pub inspection: ClusterInspection,
@@ -62,11 +53,9 @@ pub struct PreflightInput {
 /// The result of inspecting a child cluster through its API. Each part can fail on its own.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClusterInspection {
-    /// The pods of the control plane.
     pub pods: Observed<Vec<ControlPlanePod>>,
     /// Requests to deprecated API versions.
     pub deprecated_requests: Observed<Vec<RemovedApi>>,
-    /// The feature gates of the API server.
     pub gates: Observed<FeatureGates>,
     /// The image of CoreDNS, if the cluster has one.
     pub dns_image: Observed<Option<String>>,
@@ -82,13 +71,13 @@ impl ClusterInspection {
     /// Creates an inspection in which every part failed for the same reason.
     pub fn unknown(why: &str) -> Self {
         Self {
-            pods: Observed::Unknown(why.to_owned()),
-            deprecated_requests: Observed::Unknown(why.to_owned()),
-            gates: Observed::Unknown(why.to_owned()),
-            dns_image: Observed::Unknown(why.to_owned()),
-            custom_kinds: Observed::Unknown(why.to_owned()),
-            webhooks: Observed::Unknown(why.to_owned()),
-            budgets: Observed::Unknown(why.to_owned()),
+            pods: Observed::unknown(why),
+            deprecated_requests: Observed::unknown(why),
+            gates: Observed::unknown(why),
+            dns_image: Observed::unknown(why),
+            custom_kinds: Observed::unknown(why),
+            webhooks: Observed::unknown(why),
+            budgets: Observed::unknown(why),
         }
     }
 }
@@ -96,7 +85,6 @@ impl ClusterInspection {
 /// An operation in progress on an object of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Operation {
-    /// The kind and name of the object.
     pub object: String,
     /// A description of the operation.
     pub what: String,
@@ -111,10 +99,8 @@ pub enum CheckResult {
     Job(String, Observed<Result<(), String>>),
 }
 
-/// The availability of a release on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReleaseAvailability {
-    /// The release is on the host.
     Present,
     /// The release does not exist. The value contains the versions that do.
     NotFound(Vec<String>),
@@ -122,10 +108,8 @@ pub enum ReleaseAvailability {
     Incomplete(String),
 }
 
-/// A node of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeSummary {
-    /// The name of the node.
     pub name: String,
     /// Whether the node is Ready. The error is the kubelet's message.
     pub ready: Result<(), String>,
@@ -137,12 +121,10 @@ pub struct NodeSummary {
     pub pressures: Vec<(String, String)>,
 }
 
-/// A pod of the control plane.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ControlPlanePod {
     /// The name of the pod, such as `etcd-demo-cp-0`.
     pub name: String,
-    /// Whether the pod is Ready.
     pub ready: bool,
     /// How many times the pod's containers restarted.
     pub restarts: i64,
@@ -164,13 +146,11 @@ impl fmt::Display for ControlPlanePod {
 pub struct RemovedApi {
     /// The group and version, such as `flowcontrol.apiserver.k8s.io/v1beta3`.
     pub group_version: String,
-    /// The requested resource.
     pub resource: String,
     /// The first Kubernetes release without the API version, such as `1.32`.
     pub removed: String,
 }
 
-/// The feature gates of the API server.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct FeatureGates {
     /// The enabled alpha features.
@@ -192,9 +172,7 @@ pub type StoredVersion = String;
 /// The Service that a webhook calls.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServiceName {
-    /// The namespace of the Service.
     pub namespace: String,
-    /// The name of the Service.
     pub name: String,
 }
 
@@ -203,9 +181,7 @@ pub struct ServiceName {
 pub struct Webhook {
     /// The kind and name of the object that configures the webhook.
     pub configuration: String,
-    /// The name of the webhook.
     pub name: String,
-    /// The Service that the webhook calls.
     pub service: ServiceName,
     /// Whether the webhook applies to objects that an upgrade writes.
     pub affects_upgrade: bool,
@@ -216,9 +192,7 @@ pub struct Webhook {
 /// A pod disruption budget.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Budget {
-    /// The namespace of the budget.
     pub namespace: String,
-    /// The name of the budget.
     pub name: String,
     /// The constraint in the spec, such as `minAvailable: 2`.
     pub constraint: String,
@@ -233,7 +207,6 @@ pub mod tests {
     use super::super::guest_info;
     use super::*;
 
-    /// Returns a healthy cluster.
     pub fn healthy_cluster() -> PreflightInput {
         let node = |name: &str| NodeSummary {
             name: name.into(),
@@ -315,7 +288,6 @@ pub mod tests {
         input
     }
 
-    /// Returns severity, object and message of the only finding.
     pub fn single_finding(input: &PreflightInput) -> (seedbed_crds::PreflightSeverity, String, String) {
         let found = super::super::check(input, &[]);
         assert_eq!(found.len(), 1, "{found:#?}");

@@ -19,15 +19,15 @@ mod workloads;
 
 use std::collections::BTreeMap;
 
-use seedbed_crds::{PreflightCheck, PreflightFinding, PreflightSeverity};
-
-use crate::Observed;
 pub use guest_info::{Certificate, ControlPlaneInfo, DiskUse, EtcdInfo, Filesystem, GuestInfo};
 pub use input::{
     Budget, CheckResult, ClusterInspection, ControlPlanePod, CustomKind, FeatureGates, NodeSummary,
     Operation, PreflightInput, ReleaseAvailability, RemovedApi, ServiceName, StoredVersion, Webhook,
 };
+use seedbed_crds::{PreflightCheck, PreflightFinding, PreflightSeverity};
 pub use summary::{success_message, summary};
+
+use crate::Observed;
 
 /// The maximum number of findings in a status, which keeps the object below the API server's size limit.
 pub const MAX_FINDINGS: usize = 200;

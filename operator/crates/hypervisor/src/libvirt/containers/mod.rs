@@ -1,0 +1,11 @@
+//! What libvirt's LXC driver lacks for container machines to behave like virtual machines: snapshots, files that are attached to a running
+//! container, the guest agent, and cloud-init's volume.
+
+mod commands;
+mod console;
+mod definition;
+mod hotplug;
+mod power;
+mod snapshots;
+
+pub(super) use power::request_shutdown;

@@ -1,0 +1,170 @@
+//! Chooses the machine type of an instance's clusters.
+
+use std::{fmt, path::Path, process::Command, str::FromStr};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    error::{Error, Result},
+    system::{
+        command,
+        kvm::{self, Kvm},
+    },
+};
+
+/// The places of the program that runs a container machine. It is part of libvirt's LXC driver.
+const LXC_CONTROLLERS: [&str; 2] = ["/usr/lib/libvirt/libvirt_lxc", "/usr/libexec/libvirt_lxc"];
+
+/// Maximum length of the storage pool's path for container machines, in bytes. Linux stores 63 bytes of a
+/// loop device's file name, and names of root volumes have 25.
+const MAX_POOL_PATH_BYTES: usize = 37;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MachineType {
+    /// Virtual machines with KVM.
+    Kvm,
+    /// Containers that run systemd on this machine's kernel.
+    Container,
+    /// Virtual machines with an emulated processor.
+    Emulated,
+}
+
+impl MachineType {
+    /// Returns `spec.libvirt.domainType` of a `HypervisorHost` for this type.
+    pub fn domain_type(self) -> &'static str {
+        match self {
+            Self::Kvm => "kvm",
+            Self::Container => "lxc",
+            Self::Emulated => "qemu",
+        }
+    }
+
+    /// Returns the libvirt URI for this type.
+    pub fn uri(self) -> &'static str {
+        match self {
+            Self::Kvm | Self::Emulated => "qemu:///system",
+            Self::Container => "lxc:///system",
+        }
+    }
+}
+
+impl fmt::Display for MachineType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Kvm => "virtual machines (KVM)",
+            Self::Container => "container machines",
+            Self::Emulated => "emulated virtual machines",
+        })
+    }
+}
+
+impl FromStr for MachineType {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        match text {
+            "kvm" => Ok(Self::Kvm),
+            "container" => Ok(Self::Container),
+            "emulated" => Ok(Self::Emulated),
+            _ => Err(Error::unexpected("the machine type", text, "`kvm`, `container` or `emulated`")),
+        }
+    }
+}
+
+/// The machine type of an instance, chosen when it gets its first release.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MachineChoice {
+    #[serde(rename = "type")]
+    pub type_: MachineType,
+    /// Why this type was chosen.
+    pub reason: String,
+}
+
+/// Returns the requested machine type. Without a request, chooses KVM if it works, then containers, then
+/// emulation. `pool` is the directory of the machines' disks.
+pub(crate) fn choose(
+    pool: &Path,
+    requested: Option<MachineType>,
+    release: &Path,
+    record: Option<&Path>,
+) -> Result<MachineChoice> {
+    let has_lxc = LXC_CONTROLLERS.iter().any(|path| Path::new(path).exists());
+    let kvm = match requested {
+        None | Some(MachineType::Kvm) => Some(kvm::probe(release, record)?),
+        Some(MachineType::Container | MachineType::Emulated) => None,
+    };
+    let machines = decide(requested, kvm.as_ref(), has_lxc)?;
+    let length = pool.as_os_str().len();
+    if machines.type_ == MachineType::Container && length > MAX_POOL_PATH_BYTES {
+        return Err(Error::unexpected(
+            format!("the path {} for container machines", pool.display()),
+            format!("{length} bytes"),
+            format!("at most {MAX_POOL_PATH_BYTES}: choose a shorter name for the instance"),
+        ));
+    }
+    Ok(machines)
+}
+
+/// Loads the kernel module that Services need on container machines, because containers cannot load it. The
+/// kernel loads other modules on demand.
+pub(crate) fn load_modules() -> Result<()> {
+    if Path::new("/proc/sys/net/bridge").exists() {
+        return Ok(());
+    }
+    let mut command = Command::new("modprobe");
+    command::run("load a kernel module for container machines", command.arg("br_netfilter")).map(drop)
+}
+
+fn decide(requested: Option<MachineType>, kvm: Option<&Kvm>, has_lxc: bool) -> Result<MachineChoice> {
+    let found = kvm.map(|kvm| kvm.found.as_str()).unwrap_or_default();
+    let works = kvm.is_some_and(|kvm| kvm.works);
+    let machines = |type_, reason: String| Ok(MachineChoice { type_, reason });
+    match requested {
+        Some(MachineType::Kvm) if !works => Err(Error::unexpected(
+            "KVM",
+            found,
+            "a guest that boots; use `--machines container` or `--machines emulated` on this machine",
+        )),
+        Some(MachineType::Container) if !has_lxc => Err(Error::unexpected(
+            "libvirt's LXC driver",
+            "no libvirt_lxc",
+            "the package libvirt-daemon-driver-lxc: run `kubectl seedbed doctor`",
+        )),
+        Some(type_) => machines(type_, "as requested".to_owned()),
+        None if works => machines(MachineType::Kvm, found.to_owned()),
+        None if has_lxc => machines(MachineType::Container, format!("KVM does not work here: {found}")),
+        None => machines(
+            MachineType::Emulated,
+            format!("KVM does not work here ({found}), and libvirt's LXC driver is not installed"),
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kvm(works: bool) -> Kvm {
+        Kvm::found(works, "a guest ended early")
+    }
+
+    #[test]
+    fn prefers_kvm_then_containers() {
+        let chosen = |works, has_lxc| decide(None, Some(&kvm(works)), has_lxc).unwrap();
+        assert_eq!(chosen(true, true).type_, MachineType::Kvm);
+        assert_eq!(chosen(false, true).type_, MachineType::Container);
+        assert!(chosen(false, true).reason.contains("a guest ended early"));
+        assert_eq!(chosen(false, false).type_, MachineType::Emulated);
+    }
+
+    #[test]
+    fn rejects_unsupported_machine_types() {
+        let error = decide(Some(MachineType::Kvm), Some(&kvm(false)), true).unwrap_err().to_string();
+        assert!(error.contains("--machines container"), "{error}");
+        let error = decide(Some(MachineType::Container), None, false).unwrap_err().to_string();
+        assert!(error.contains("driver-lxc"), "{error}");
+        assert!(decide(Some(MachineType::Emulated), None, false).is_ok());
+        assert!("vm".parse::<MachineType>().unwrap_err().to_string().contains("`container`"));
+    }
+}

@@ -1,0 +1,99 @@
+//! Reads and changes the state of an instance's processes, and prepares those of the user.
+
+use std::{env, path::Path, process::Command, thread, time::Duration};
+
+use nix::{sys::signal::Signal, unistd::geteuid};
+
+use crate::{
+    error::Result,
+    instance::{Instance, LibvirtMode, Settings, unit::Unit},
+    supervisor::SupervisorHandle,
+    system::{files::percent_encoded, machine_network, process::ProcessId},
+};
+
+impl Instance {
+    /// Returns the names and process IDs of the running processes, including `supervisor`.
+    pub fn processes(&self) -> Result<Vec<(String, i32)>> {
+        SupervisorHandle::new(self).processes()
+    }
+
+    /// Returns a unit's process if it is running.
+    pub fn process(&self, unit: &str) -> Result<Option<ProcessId>> {
+        Ok(ProcessId::read(&self.pid_file(unit))?.filter(ProcessId::is_running))
+    }
+
+    /// Stops a unit until the next `up`. Returns true if it was running.
+    pub fn stop_unit(&self, unit: &str) -> Result<bool> {
+        let running = self.process(unit)?;
+        if let (true, Some(supervisor)) = (Unit::remove(self, unit)?, SupervisorHandle::new(self).running()?)
+        {
+            supervisor.signal(Signal::SIGHUP)?;
+            while running.as_ref().is_some_and(ProcessId::is_running) {
+                thread::sleep(Duration::from_millis(20));
+            }
+        }
+        Ok(running.is_some())
+    }
+
+    /// Returns a command with the environment of the user's shell, except `PATH`.
+    ///
+    /// For root, it runs inside the instance's namespaces. Entering them needs root, so other users reach libvirt through a socket.
+    pub fn user_command(&self, settings: &Settings, program: &str) -> Command {
+        let mut uri = settings.libvirt_uri().to_owned();
+        let mut command = Command::new(program);
+        if geteuid().is_root() {
+            command = self.command(settings, program);
+            // Root must not create files in the user's home directory.
+            command
+                .env("HELM_CACHE_HOME", self.path("helm-cache"))
+                .env("KUBECACHEDIR", self.path("kubectl-cache"));
+            if settings.mode == LibvirtMode::Namespace && !self.contains_this_process() {
+                command.envs(ENGINES.into_iter().filter_map(engine_outside));
+            }
+        } else if settings.mode == LibvirtMode::Namespace {
+            uri = format!("{uri}?socket={}", percent_encoded(&self.libvirt_socket()));
+        }
+        let no_proxy = settings.no_proxy();
+        command.env("KUBECONFIG", self.kubeconfig()).env("LIBVIRT_DEFAULT_URI", uri);
+        command.env("SEEDBED_INSTANCE", self.name()).env("SEEDBED_STATE", self.root());
+        command.env("NO_PROXY", &no_proxy).env("no_proxy", no_proxy);
+        command
+    }
+}
+
+/// The variables and sockets of Docker and Podman.
+const ENGINES: [(&str, &str); 2] =
+    [("DOCKER_HOST", "/run/docker.sock"), ("CONTAINER_HOST", "/run/podman/podman.sock")];
+
+/// Returns the variable with which a child in the instance's mount namespace reaches the engine. It sees the machine's `/run` only
+/// through this process.
+fn engine_outside((variable, default): (&'static str, &str)) -> Option<(&'static str, String)> {
+    let address = env::var(variable).unwrap_or_else(|_| format!("unix://{default}"));
+    let socket = Path::new(address.strip_prefix("unix://")?).canonicalize().ok()?;
+    Some((variable, format!("unix:///proc/{}/root{}", std::process::id(), socket.display())))
+}
+
+impl Settings {
+    /// Returns the user's `NO_PROXY` with the instance's addresses, because the user's proxy cannot reach them.
+    pub fn no_proxy(&self) -> String {
+        add_instance(&machine_network::proxy_variable("NO_PROXY").unwrap_or_default(), self)
+    }
+}
+
+/// Adds the instance's addresses to the value of `NO_PROXY`.
+fn add_instance(no_proxy: &str, settings: &Settings) -> String {
+    let separator = if no_proxy.is_empty() { "" } else { "," };
+    format!("{no_proxy}{separator}localhost,127.0.0.1,.seedbed.test,{}", settings.node_address_range())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn instance_is_reached_without_proxy() {
+        let settings = Settings { mode: LibvirtMode::System, slot: 0, machines: None };
+        assert_eq!(add_instance("", &settings), "localhost,127.0.0.1,.seedbed.test,10.64.0.0/16");
+        assert_eq!(add_instance("corp", &settings), "corp,localhost,127.0.0.1,.seedbed.test,10.64.0.0/16");
+    }
+}

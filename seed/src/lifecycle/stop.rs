@@ -1,0 +1,58 @@
+//! Stops everything that an instance runs, and keeps its data.
+
+use crate::{
+    components::libvirt_cleanup,
+    error::{Error, Result},
+    instance::{Instance, LibvirtMode, Settings, namespace::Namespaces},
+    network::inbound,
+    progress::{Outcome, ProgressReporter},
+    supervisor::SupervisorHandle,
+    system::{cgroups, containers},
+};
+
+impl Instance {
+    /// Stops all processes of the instance, then its machines, as a power cut would. Keeps all disks, so that
+    /// [`Instance::start`] brings the clusters back.
+    pub fn stop(&self, progress: &mut dyn ProgressReporter) -> Result<()> {
+        let _lock = self.lock_and_report(progress)?;
+        let settings = self.existing_settings()?;
+        self.check_called_from_outside()?;
+        // The operator would start the machines again, so it has to stop first.
+        let mut stopped = SupervisorHandle::new(self).stop()? > 0;
+        match settings.mode {
+            LibvirtMode::Namespace => stopped |= self.remove_namespaces(&settings)?,
+            LibvirtMode::System => stopped |= libvirt_cleanup::stop_machines(self, &settings)?,
+            // The simulated machines existed only in the simulator's memory.
+            LibvirtMode::None => {}
+        }
+        cgroups::remove_stale()?;
+        let outcome = if stopped {
+            Outcome::Changed(format!("stopped {self}; `kubectl seedbed start` brings its clusters back"))
+        } else {
+            Outcome::Unchanged(format!("{self} was not running"))
+        };
+        progress.finish("instance", &outcome);
+        Ok(())
+    }
+
+    /// Fails inside `kubectl seedbed shell`: the shell would end with all other processes in the instance's network namespace.
+    pub(crate) fn check_called_from_outside(&self) -> Result<()> {
+        if !Namespaces::new(self).contain_this_process() {
+            return Ok(());
+        }
+        Err(Error::unexpected(
+            "this shell",
+            format!("the network namespace of the instance {self}"),
+            "a shell outside of it: leave `kubectl seedbed shell`, and run the command again",
+        ))
+    }
+
+    /// Ends all processes and container machines of the instance, and removes its namespaces. Returns true if any
+    /// namespace existed.
+    pub(crate) fn remove_namespaces(&self, settings: &Settings) -> Result<bool> {
+        inbound::disconnect(settings)?;
+        let existed = Namespaces::new(self).remove()?;
+        containers::kill_all(&self.dir())?;
+        Ok(existed)
+    }
+}

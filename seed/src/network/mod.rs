@@ -1,0 +1,8 @@
+//! How an instance, its computer and the internet reach each other.
+
+pub mod dns;
+pub(crate) mod firewall;
+pub(crate) mod hosts_file;
+pub(crate) mod inbound;
+pub(crate) mod isolation;
+pub(crate) mod outbound;

@@ -1,0 +1,103 @@
+//! Removes control groups that libvirt leaves behind.
+//!
+//! libvirt does not remove a container machine's groups from systemd's hierarchy of cgroup v1. If libvirt is
+//! killed before the machine, it removes none of them. A group's name, such as
+//! `lxc-4711-default.demo-cp-0.libvirt-lxc`, contains the ID of the process that ran the machine.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    thread,
+    time::{Duration, Instant},
+};
+
+use crate::{
+    error::{Error, Result},
+    system::process::ProcessId,
+};
+
+/// How long to retry while a group is busy: a process stays in its group until its parent has waited for it.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Removes the groups of container machines that no longer run.
+pub(crate) fn remove_stale() -> Result<()> {
+    let is_running = |pid| ProcessId::from_pid(pid).is_some_and(|process| process.is_running());
+    remove_stale_below(Path::new("/sys/fs/cgroup"), is_running)
+}
+
+fn remove_stale_below(root: &Path, is_running: impl Fn(i32) -> bool) -> Result<()> {
+    let deadline = Instant::now() + BUSY_TIMEOUT;
+    // cgroup v2 has one hierarchy, cgroup v1 has one in each directory.
+    for hierarchy in subdirs(root)?.iter().map(PathBuf::as_path).chain([root]) {
+        let machines = hierarchy.join("machine");
+        for group in subdirs(&machines)? {
+            if machine_process(&group).is_none_or(&is_running) {
+                continue;
+            }
+            while let Err(error) = remove(&group) {
+                if error.kind() != io::ErrorKind::ResourceBusy {
+                    return Err(Error::file("remove", &group)(error));
+                }
+                // Other processes of the machine still run.
+                if Instant::now() > deadline {
+                    break;
+                }
+                thread::sleep(Duration::from_millis(50));
+            }
+        }
+        // libvirt also creates this directory. Removing it fails while it contains the groups of other
+        // machines.
+        let _ = fs::remove_dir(machines);
+    }
+    Ok(())
+}
+
+/// Returns the ID of the process that runs a container machine, from the name of the machine's group.
+fn machine_process(group: &Path) -> Option<i32> {
+    let name = group.file_name()?.to_str()?.strip_prefix("lxc-")?;
+    name.split('-').next()?.parse().ok()
+}
+
+/// Removes a group that has no processes, with all groups below it. The kernel removes the files in them.
+fn remove(group: &Path) -> io::Result<()> {
+    for child in fs::read_dir(group)?.flatten() {
+        if child.file_type().is_ok_and(|type_| type_.is_dir()) {
+            remove(&child.path())?;
+        }
+    }
+    fs::remove_dir(group)
+}
+
+fn subdirs(parent: &Path) -> Result<Vec<PathBuf>> {
+    let entries = match fs::read_dir(parent) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.map_err(Error::file("read", parent))?,
+    };
+    let subdirs = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|type_| type_.is_dir()));
+    Ok(subdirs.map(|entry| entry.path()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::temp_dir;
+
+    #[test]
+    fn removes_only_groups_of_stopped_containers() {
+        let root = temp_dir("cgroups");
+        let create = |path: &str| fs::create_dir_all(root.join(path)).unwrap();
+        for hierarchy in ["systemd/machine", "memory/machine", "machine"] {
+            create(&format!("{hierarchy}/lxc-1-ended.libvirt-lxc/system.slice/ssh.service"));
+            create(&format!("{hierarchy}/lxc-2-runs.libvirt-lxc/system.slice"));
+            create(&format!("{hierarchy}/qemu-1-vm"));
+        }
+        remove_stale_below(&root, |pid| pid == 2).unwrap();
+        for hierarchy in ["systemd/machine", "memory/machine", "machine"] {
+            let mut remaining = subdirs(&root.join(hierarchy)).unwrap();
+            remaining.sort();
+            let names: Vec<_> = remaining.iter().filter_map(|path| path.file_name()?.to_str()).collect();
+            assert_eq!(names, ["lxc-2-runs.libvirt-lxc", "qemu-1-vm"]);
+        }
+        remove_stale_below(Path::new("/nowhere"), |_| false).unwrap();
+    }
+}

@@ -1,0 +1,198 @@
+//! Finds out whether KVM works by booting a guest.
+//!
+//! With incomplete nested virtualization, `/dev/kvm` exists and libvirt's capabilities list KVM, but no stock
+//! kernel boots. Therefore the probe boots a guest's kernel until its first program prints a line.
+
+use std::{
+    io::{BufRead, BufReader},
+    path::Path,
+    process::{Command, Stdio},
+    sync::mpsc,
+    thread,
+    time::{Duration, Instant},
+};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    error::{Error, Result},
+    system::{files, process::boot_id},
+};
+
+/// How long the guest may take to boot. With KVM, it takes one or two seconds.
+const BOOT_TIMEOUT: Duration = Duration::from_secs(20);
+/// The line that the guest's first program prints.
+const MARKER: &str = "seedbed-guest-is-alive";
+
+/// The result of a probe.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Kvm {
+    /// True if a guest booted.
+    pub works: bool,
+    /// A description of the result.
+    pub found: String,
+    /// The boot of this machine in which the probe ran.
+    boot_id: Option<String>,
+}
+
+impl Kvm {
+    /// Returns true if another probe would have the same result until the machine reboots. Other failures can
+    /// pass, such as those of a busy machine, or of a processor that another hypervisor uses.
+    fn is_final(&self) -> bool {
+        self.works || KVM_ERRORS.iter().any(|error| self.found.starts_with(error))
+    }
+
+    #[cfg(test)]
+    pub(crate) fn found(works: bool, found: &str) -> Self {
+        Self { works, found: found.to_owned(), boot_id: None }
+    }
+}
+
+/// Boots the kernel and the initial RAM disk of a release. The file `record` caches a final result until the
+/// machine reboots.
+pub(crate) fn probe(release: &Path, record: Option<&Path>) -> Result<Kvm> {
+    let boot_id = boot_id();
+    if let Some(recorded) = record.map(files::read_json::<Kvm>).transpose()?.flatten()
+        && recorded.boot_id == boot_id
+        && recorded.is_final()
+    {
+        return Ok(recorded);
+    }
+    let (works, found) = boot_guest(release)?;
+    let kvm = Kvm { works, found, boot_id };
+    if let Some(record) = record
+        && kvm.is_final()
+    {
+        files::write_json(record, &kvm)?;
+        files::chown_to_sudo_user(record)?;
+    }
+    Ok(kvm)
+}
+
+fn boot_guest(release: &Path) -> Result<(bool, String)> {
+    if !Path::new("/dev/kvm").exists() {
+        return Ok((false, "this machine has no /dev/kvm".to_owned()));
+    }
+    if crate::system::host::find("qemu-system-x86_64").is_none() {
+        return Ok((false, "QEMU is not installed".to_owned()));
+    }
+    let (kernel, initrd) = (release.join("vmlinuz"), release.join("initrd"));
+    for file in [&kernel, &initrd] {
+        std::fs::metadata(file).map_err(Error::file("inspect", file))?;
+    }
+    let mut guest = Command::new("qemu-system-x86_64")
+        .args(["-nodefaults", "-no-user-config", "-display", "none", "-no-reboot"])
+        .args(["-machine", "q35,accel=kvm", "-cpu", "host", "-m", "512", "-serial", "stdio"])
+        .arg("-kernel")
+        .arg(&kernel)
+        .arg("-initrd")
+        .arg(&initrd)
+        .arg("-append")
+        // The kernel passes arguments after `--` to the first program.
+        .arg(format!("console=ttyS0 panic=-1 rdinit=/bin/busybox -- echo {MARKER}"))
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .map_err(|source| Error::Start { program: "qemu-system-x86_64".to_owned(), source })?;
+    let lines = read_lines([
+        guest.stdout.take().map(|pipe| Box::new(pipe) as Box<dyn std::io::Read + Send>),
+        guest.stderr.take().map(|pipe| Box::new(pipe) as Box<dyn std::io::Read + Send>),
+    ]);
+    let result = wait_for_marker(&lines, BOOT_TIMEOUT);
+    // Fails if the guest has already ended.
+    let _ = guest.kill();
+    guest.wait().map_err(|source| Error::Start { program: "qemu-system-x86_64".to_owned(), source })?;
+    Ok(result)
+}
+
+fn read_lines(pipes: [Option<Box<dyn std::io::Read + Send>>; 2]) -> mpsc::Receiver<String> {
+    let (send, lines) = mpsc::channel();
+    for pipe in pipes.into_iter().flatten() {
+        let send = send.clone();
+        thread::spawn(move || {
+            for line in BufReader::new(pipe).split(b'\n').map_while(std::result::Result::ok) {
+                if send.send(String::from_utf8_lossy(&line).trim().to_owned()).is_err() {
+                    return;
+                }
+            }
+        });
+    }
+    lines
+}
+
+/// Start of the lines that QEMU prints if the processor cannot run the guest.
+const KVM_ERRORS: [&str; 2] = ["KVM internal error", "error: kvm run failed"];
+
+/// Reads the guest's output until the marker appears, the guest ends, or the timeout expires.
+fn wait_for_marker(lines: &mpsc::Receiver<String>, timeout: Duration) -> (bool, String) {
+    let started = Instant::now();
+    let mut last = String::new();
+    loop {
+        let remaining = timeout.saturating_sub(started.elapsed());
+        match lines.recv_timeout(remaining) {
+            // The kernel prints its command line, which also contains the marker. Therefore the whole line
+            // has to match.
+            Ok(line) if line == MARKER => {
+                let seconds = started.elapsed().as_secs_f32();
+                return (true, format!("a guest booted in {seconds:.1} s"));
+            }
+            // QEMU then pauses the guest, but does not exit.
+            Ok(line) if KVM_ERRORS.iter().any(|error| line.starts_with(error)) => return (false, line),
+            Ok(line) if line.is_empty() => {}
+            Ok(line) => last = line,
+            Err(mpsc::RecvTimeoutError::Timeout) => {
+                return (false, format!("a guest did not boot within {} s", timeout.as_secs()));
+            }
+            Err(mpsc::RecvTimeoutError::Disconnected) => {
+                return (false, format!("a guest ended early: {last}"));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::temp_dir;
+
+    fn outcome_of(lines: &[&str], ends: bool) -> (bool, String) {
+        let (send, received) = mpsc::channel();
+        for line in lines {
+            send.send((*line).to_owned()).unwrap();
+        }
+        let open = (!ends).then_some(send);
+        let outcome = wait_for_marker(&received, Duration::from_millis(50));
+        drop(open);
+        outcome
+    }
+
+    #[test]
+    fn only_the_marker_line_proves_that_kvm_works() {
+        assert!(outcome_of(&["Linux version 6", MARKER], true).0);
+        let command_line = format!("Kernel command line: rdinit=/bin/busybox -- echo {MARKER}");
+        assert!(!outcome_of(&[&command_line, "clocksource: tsc"], false).0);
+        let (works, found) = outcome_of(&["failed to initialize kvm: Permission denied"], true);
+        assert!(!works && found.contains("Permission denied"), "{found}");
+        let (works, found) = outcome_of(&["KVM internal error. Suberror: 1", "Code=05"], false);
+        assert!(!works && found.contains("internal error"), "{found}");
+    }
+
+    #[test]
+    fn probe_returns_final_record_of_the_same_boot() {
+        let dir = temp_dir("kvm");
+        let record = dir.join("record.json");
+        let is_returned = |works, found: &str| {
+            let recorded = Kvm { works, found: found.to_owned(), boot_id: boot_id() };
+            files::write_json(&record, &recorded).unwrap();
+            probe(Path::new("/nowhere"), Some(&record)).is_ok_and(|kvm| kvm == recorded)
+        };
+        assert!(is_returned(true, "a guest booted in 1.2 s"));
+        assert!(is_returned(false, "KVM internal error. Suberror: 1"));
+        assert!(!is_returned(false, "a guest did not boot within 20 s"));
+        assert!(!is_returned(
+            false,
+            "a guest ended early: failed to initialize kvm: Device or resource busy"
+        ));
+    }
+}

@@ -1,0 +1,113 @@
+//! Checks a change in the seed cluster: the operator never writes what belongs to users, and the invariants of the changed kind hold.
+
+use std::time::Duration;
+
+use seedbed_hypervisor::Inventory;
+use seedbed_simulated_apiserver::{Change, Event, Store};
+
+use super::identity::identity_violation;
+use super::replicas::{deletion_violation, surplus_worker};
+use super::state::{GRACE_PERIOD, State, is_being_deleted, is_initialized};
+use super::status::status_violation;
+use super::{allocations, leftovers};
+use crate::call::Call;
+use crate::sim::queries::{Objects, owner, path, uid};
+
+pub fn check_event(
+    event: &Event,
+    author: Option<&Call>,
+    store: &Store,
+    hosts: &[Inventory],
+    now: Duration,
+    state: &mut State,
+) -> Option<String> {
+    let kind = event.kind.kind;
+    let object = &event.object;
+    let before = event.before.as_ref();
+    let id = uid(object);
+    if kind == "Secret" {
+        state.secrets.add_secret(object);
+        return author.and_then(|author| {
+            leftovers::ownerless_secret(event, author.is_late, &Objects(store), now, state)
+        });
+    }
+    let name = path(object, &["metadata", "name"]).unwrap_or_default();
+    if let Some(found) = state.secrets.found_in(&object.to_string()) {
+        return Some(format!("{kind} {name} contains a secret: {found}"));
+    }
+    if kind == "ConfigMap" {
+        if let Some((token, fenced)) = allocations::recovery(object) {
+            state.recorded_tokens.insert(token);
+            state.fenced.extend(fenced);
+        }
+        return allocations::violation(store, object, before, hosts, &mut state.allocations);
+    }
+    if event.kind.group != "seedbed.dev" {
+        return None;
+    }
+    let spec_changed = before.is_some_and(|before| before["spec"] != object["spec"]);
+    let deleted = is_being_deleted(object) && before.is_some_and(|before| !is_being_deleted(before));
+    if author.is_none() && spec_changed || deleted || before.is_none() {
+        state.changed.insert(id.to_owned(), now);
+    }
+    state.remember(kind, object, before, now);
+    let is_lost = author.is_none() && before.is_some_and(is_initialized) && !is_initialized(object);
+    let was_lost = before.is_some_and(|before| before["status"].is_null()) && !is_initialized(object);
+    if kind == "DevCluster" && (is_lost || was_lost) && !allocations::is_initialized_recorded(store, name) {
+        // Without status and allocations, whichever was lost first, no object says that the cluster was initialized.
+        state.initialized.remove(id);
+    }
+    if author.is_some() && spec_changed {
+        return Some(format!("operator changes the spec of {kind} {name}"));
+    }
+    if author.is_some()
+        && let Some(before) = before
+        && kind != "DevMachine"
+        && ["labels", "annotations", "ownerReferences"]
+            .iter()
+            .any(|field| before["metadata"][field] != object["metadata"][field])
+    {
+        return Some(format!("operator changes the metadata of {kind} {name}, which a user created"));
+    }
+    if let Some(problem) = author.and_then(|author| status_violation(event, author, hosts, now, state)) {
+        return Some(format!("{kind} {name}: {problem}"));
+    }
+    if kind == "DevMachine"
+        && author.is_some()
+        && let Some(problem) = surplus_worker(event.change, object, &Objects(store))
+        && owner(object, "NodePool")
+            .and_then(|pool| state.changed.get(&pool).copied())
+            .is_none_or(|at| now.saturating_sub(at) >= GRACE_PERIOD)
+    {
+        return Some(problem);
+    }
+    match (kind, event.change) {
+        ("DevMachine", Change::Modified) => {
+            author?;
+            if let Some(problem) = identity_violation(before, object, hosts, state) {
+                return Some(format!("DevMachine {name}: {problem}"));
+            }
+            deleted.then(|| deletion_violation(object, &Objects(store), now, state)).flatten()
+        }
+        ("DevMachine", Change::Deleted) => {
+            let cluster = state.machines.get(id).cloned().unwrap_or_default();
+            if state.retained.contains(&cluster) || state.retains(&cluster, &Objects(store), now) {
+                state.retained.insert(id.to_owned());
+                return None;
+            }
+            leftovers::machine_leftover(id, hosts, |name| state.is_unnoticed(name, now))
+                .map(|left| format!("DevMachine {name} is deleted, but {left} still exists"))
+        }
+        ("DevCluster", Change::Deleted) => {
+            if path(object, &["spec", "deletionPolicy"]) == Some("Retain") {
+                state.retained.insert(id.to_owned());
+                return None;
+            }
+            let network = hosts.iter().flat_map(|host| &host.networks).find(|n| {
+                n.owner.as_ref().is_some_and(|o| o.cluster_uid == id) && !state.is_unnoticed(&n.name, now)
+            });
+            network.map(|n| format!("DevCluster {name} is deleted, but network {} still exists", n.name))
+        }
+        _ => None,
+    }
+}

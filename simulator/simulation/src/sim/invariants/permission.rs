@@ -1,0 +1,116 @@
+//! The operator destroys nothing on a host that a user has not given up, and creates nothing that is being deleted.
+
+use seedbed_hypervisor::{Inventory, Owner, Verb};
+
+use super::InvariantChecker;
+use super::state::{GRACE_PERIOD, State, is_being_deleted};
+use crate::call::Call;
+use crate::sim::queries::{Objects, path};
+
+impl InvariantChecker {
+    pub fn before_host_change(
+        &self,
+        call: &Call,
+        objects: &Objects<'_>,
+        contents: &Inventory,
+        state: &mut State,
+    ) -> Option<String> {
+        let now = self.env.elapsed();
+        let recently =
+            |uid: &str| state.changed.get(uid).is_some_and(|at| now.saturating_sub(*at) < GRACE_PERIOD);
+        let machine = call.owner.as_ref().and_then(|o| o.machine_uid.as_deref()).unwrap_or_default();
+        let cluster = call.owner.as_ref().map(|o| o.cluster_uid.as_str()).unwrap_or_default();
+        let stays =
+            |kind: &str, uid: &str| objects.by_uid(kind, uid).is_some_and(|found| !is_being_deleted(found));
+        let reverts = state.reverted_domains.contains(&call.object);
+        if let Some(owner) =
+            call.owner.as_ref().filter(|owner| !state.changed.contains_key(&owner.cluster_uid))
+        {
+            return Some(format!("changes a resource of another seed cluster: its owner is {owner}"));
+        }
+        match call.host_verb? {
+            Verb::RevertToSnapshot => {
+                (!reverts).then(|| "reverts a disk without a recorded decision".to_owned())
+            }
+            // The domain is stopped before its disk is reverted.
+            Verb::DestroyDomain if reverts => None,
+            Verb::DestroyDomain
+                if objects.by_uid("DevMachine", machine).is_some_and(|m| state.may_be_down(m, now)) =>
+            {
+                None
+            }
+            Verb::DestroyDomain | Verb::UndefineDomain => {
+                if stays("DevMachine", machine) {
+                    return Some("removes the domain of a machine that is not being deleted".to_owned());
+                }
+                let found = objects.by_uid("DevCluster", cluster).zip(state.allocations.get(machine));
+                // The address of a machine that no longer exists may belong to a member by now.
+                if !call.is_late
+                    && objects.by_uid("DevMachine", machine).is_some()
+                    && found.is_some_and(|(cluster, allocation)| self.is_voter(objects, cluster, allocation))
+                {
+                    return Some("removes the domain of a member of etcd".to_owned());
+                }
+                (!state.machines.contains_key(machine))
+                    .then(|| "removes a domain that belongs to no machine".to_owned())
+            }
+            Verb::DeleteVolume => {
+                let of = state.machines.keys().find(|uid| call.object.contains(uid.as_str()));
+                match of {
+                    None => Some("deletes a volume that belongs to no machine".to_owned()),
+                    Some(uid) if stays("DevMachine", uid) => {
+                        Some("deletes a volume of a machine that is not being deleted".to_owned())
+                    }
+                    Some(_) => None,
+                }
+            }
+            Verb::DeleteNetwork => {
+                if stays("DevCluster", cluster) {
+                    return Some("deletes the network of a cluster that is not being deleted".to_owned());
+                }
+                // A late call can create a domain after its machine was deleted. Other domains without a machine are
+                // violations themselves.
+                let is_used = |owner: &Owner| {
+                    let machine = owner.machine_uid.as_deref().unwrap_or_default();
+                    owner.cluster_uid == cluster && objects.by_uid("DevMachine", machine).is_some()
+                };
+                contents
+                    .domains
+                    .iter()
+                    .find(|d| d.owner.as_ref().is_some_and(is_used))
+                    .map(|d| format!("deletes a network while domain {} of its cluster exists", d.name))
+            }
+            Verb::DisownDomain | Verb::DisownNetwork => {
+                let found = objects.by_uid("DevCluster", cluster)?;
+                let retains = path(found, &["spec", "deletionPolicy"]) == Some("Retain");
+                (!(recently(cluster) || is_being_deleted(found) && retains))
+                    .then(|| "disowns a resource although its cluster does not retain it".to_owned())
+            }
+            Verb::StartDomain | Verb::DefineDomain | Verb::CreateVolume | Verb::ReserveAddress => {
+                let found = objects.by_uid("DevMachine", machine)?;
+                // etcd can need a control plane until its deletion.
+                let is_needed = call.host_verb == Some(Verb::StartDomain)
+                    && path(found, &["spec", "role"]) == Some("ControlPlane");
+                (is_being_deleted(found) && !is_needed && !recently(machine))
+                    .then(|| "creates a resource for a machine that is being deleted".to_owned())
+            }
+            Verb::EnsureNetwork
+            | Verb::ReleaseAddress
+            | Verb::UploadVolume
+            | Verb::AttachDisk
+            | Verb::DetachDisk
+            | Verb::AgentCommand
+            | Verb::ShutdownDomain
+            | Verb::SuspendDomain
+            | Verb::ResizeDomain
+            | Verb::SetLink
+            | Verb::CreateSnapshot
+            | Verb::CommitSnapshot
+            | Verb::Host
+            | Verb::Inventory
+            | Verb::Domain
+            | Verb::Network
+            | Verb::Volume => None,
+        }
+    }
+}
