@@ -148,6 +148,12 @@ impl Made {
 
     async fn make(&self, release: &Path) {
         let host = &self.host;
+        // libvirt probes QEMU at the first connection, which takes long on a busy machine.
+        let deadline = Instant::now() + Duration::from_mins(3);
+        while let Err(error) = host.host().await {
+            assert!(error.host_unreachable() && Instant::now() < deadline, "{error}");
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
         host.ensure_network(&self.network).await.unwrap();
         let reservation =
             Reservation { mac: MAC.to_owned(), ip: ADDRESS.parse().unwrap(), hostname: "node".to_owned() };
