@@ -80,9 +80,11 @@ pub async fn pods_run_what_was_loaded(ctx: TestContext) {
     load(&ctx, "docker-archive", "b.example.test/team/app:1", "b");
     let docker = load(&ctx, "docker-archive", "api:dev", "old");
     let (oci, docker) = (format!("a.example.test/team/app:1@{oci}"), format!("api:dev@{docker}"));
+    // Before the kubelet pulls it as `web:dev`: from then on it wants to check the credentials for any other name.
+    assert_eq!(run(&ctx, WORKER, &[("localhost/web:dev", "Never")]).await, ["podman"]);
     let cases = [
         ("web:dev", "Always", "podman"),
-        ("localhost/web:dev", "Never", "podman"),
+        ("localhost/web:dev", "IfNotPresent", "podman"),
         ("a.example.test/team/app:1", "Always", "a"),
         ("b.example.test/team/app:1", "IfNotPresent", "b"),
         (&oci, "Never", "a"),
