@@ -36,7 +36,7 @@ spec:
       name: Age
       type: date
     - description: The host of the machines.
-      jsonPath: .spec.hostRef.name
+      jsonPath: .status.host
       name: Host
       priority: 1
       type: string
@@ -609,7 +609,10 @@ spec:
                 - path
                 x-kubernetes-list-type: map
               hostRef:
-                description: The `HypervisorHost` on which the machines run.
+                description: >-
+                  The `HypervisorHost` on which the machines run. If unset, the operator chooses
+                  one.
+                nullable: true
                 properties:
                   name:
                     description: The name of the object.
@@ -618,6 +621,61 @@ spec:
                     type: string
                 required:
                 - name
+                type: object
+              hostSelector:
+                description: >-
+                  Limits the hosts from which the operator chooses, by their labels. A cluster
+                  stays on its host.
+                nullable: true
+                properties:
+                  matchExpressions:
+                    description: Further requirements.
+                    items:
+                      description: A requirement for one label.
+                      properties:
+                        key:
+                          description: The key of the label.
+                          maxLength: 317
+                          minLength: 1
+                          type: string
+                        operator:
+                          description: How the label is tested.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
+                          type: string
+                        values:
+                          description: The values for `In` and `NotIn`.
+                          items:
+                            maxLength: 63
+                            type: string
+                          maxItems: 256
+                          type: array
+                      required:
+                      - key
+                      - operator
+                      type: object
+                      x-kubernetes-validations:
+                      - message: "In and NotIn need values, and Exists and DoesNotExist take none, such as {key: team, operator: In, values: [web]}"
+                        rule: >-
+                          (has(self.values) && size(self.values) > 0) == (self.operator in ['In',
+                          'NotIn'])
+                    maxItems: 64
+                    type: array
+                  matchLabels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be empty, or letters, digits, -, _ and . that start and end with a letter
+                          or digit, such as web-1
+                        rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
+                    description: Labels that the object has to have, with these values.
+                    maxProperties: 64
+                    type: object
                 type: object
               kubeadm:
                 description: Patches of kubeadm's configuration, for every node.
@@ -868,10 +926,13 @@ spec:
                   rule: self.matches(r'^v1\.[0-9]{1,3}\.[0-9]{1,3}$')
             required:
             - controlPlane
-            - hostRef
             - version
             type: object
             x-kubernetes-validations:
+            - message: >-
+                set either hostRef, which names the host, or hostSelector, with which the
+                operator chooses one
+              rule: "!has(self.hostSelector) || !has(self.hostRef)"
             - message: network.nodeCIDR and network.podCIDR overlap
               rule: "!has(self.network.nodeCIDR) || !cidr(self.network.nodeCIDR).containsCIDR(self.network.podCIDR) && !cidr(self.network.podCIDR).containsCIDR(self.network.nodeCIDR)"
             - message: "addons contains the pod network that cni.type installs: remove it from addons, or set cni.type to None"
@@ -976,6 +1037,10 @@ spec:
                 format: int32
                 nullable: true
                 type: integer
+              host:
+                description: The `HypervisorHost` that the cluster is on. It never changes.
+                nullable: true
+                type: string
               initialized:
                 description: >-
                   Whether the control plane was initialized. From then on, the cluster contains
@@ -1062,7 +1127,7 @@ spec:
         - message: "spec.controlPlane.recoverFrom must name a control plane machine of this cluster: status.controlPlanes lists them"
           rule: "!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')"
         - message: "spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef"
+          rule: "!has(self.spec.hostRef) || !has(oldSelf.spec.hostRef) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef"
         - message: "of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed once the control plane is initialized: its machines hold the cluster's data"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.controlPlane.nodeLabels) == has(oldSelf.spec.controlPlane.nodeLabels) && (!has(self.spec.controlPlane.nodeLabels) || self.spec.controlPlane.nodeLabels == oldSelf.spec.controlPlane.nodeLabels) && has(self.spec.controlPlane.nodeTaints) == has(oldSelf.spec.controlPlane.nodeTaints) && (!has(self.spec.controlPlane.nodeTaints) || self.spec.controlPlane.nodeTaints == oldSelf.spec.controlPlane.nodeTaints) && self.spec.controlPlane.machine.cpus == oldSelf.spec.controlPlane.machine.cpus && string(self.spec.controlPlane.machine.memory).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.memory)) == quantity(string(oldSelf.spec.controlPlane.machine.memory)) && string(self.spec.controlPlane.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.disk)) == quantity(string(oldSelf.spec.controlPlane.machine.disk)) && has(self.spec.controlPlane.machine.extraDisks) == has(oldSelf.spec.controlPlane.machine.extraDisks) && (!has(self.spec.controlPlane.machine.extraDisks) || size(self.spec.controlPlane.machine.extraDisks) == size(oldSelf.spec.controlPlane.machine.extraDisks) && self.spec.controlPlane.machine.extraDisks.all(a, oldSelf.spec.controlPlane.machine.extraDisks.exists(b, a.name == b.name && string(a.size).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(a.size)) == quantity(string(b.size)))))"
         - message: spec.network cannot be changed once the control plane is initialized

@@ -45,6 +45,8 @@ conditions! {
     VERSION_DRIFT = "VersionDrift" on ["DevCluster"],
     /// The parts of the spec that the schema cannot validate are valid.
     SPEC_VALID = "SpecValid" on ["DevCluster"],
+    /// The operator has chosen a host for a cluster without `spec.hostRef`. The message says why it left out each other host.
+    HOST_SELECTED = "HostSelected" on ["DevCluster"],
     /// The host is reachable.
     HOST_REACHABLE = "HostReachable" on ["DevCluster", "HypervisorHost"],
     /// The release exists, and all of its files are on the host.
@@ -136,8 +138,14 @@ reasons! {
     ClusterNotFound => "Create the DevCluster, or delete this object.",
     /// The machines of another object have the same names.
     NameConflict => "Create the object with another name, or delete the resource with that name on the host if nobody needs it.",
-    /// The `HypervisorHost` in `spec.hostRef` does not exist.
+    /// The cluster's `HypervisorHost` does not exist.
     HostNotFound => "Create the HypervisorHost, or change spec.hostRef.",
+    /// The operator has chosen the host in `status.host`.
+    HostSelected => "Nothing to do.",
+    /// No host can take the cluster.
+    NoHostAvailable => "The message has the reason for each host. Remove one of them, or add a host. The cluster is created as soon as it fits.",
+    /// The host takes no new clusters, or none of this namespace.
+    HostRefusesCluster => "Reference another host, remove spec.hostRef so that the operator chooses one, or ask the host's administrator.",
     /// The host is unreachable. Its machines may still be running.
     HostUnreachable => "Check that the libvirt daemon of the host is running and that spec.libvirt.uri of the HypervisorHost is correct. For a simulated host, check that seedbed-simulator is running and listens on spec.simulated.socket.",
     /// The host is reachable.

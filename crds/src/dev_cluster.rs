@@ -14,7 +14,7 @@ use crate::common::{
 use crate::containerd::Containerd;
 use crate::labels::node_labels;
 use crate::upgrade_checks::preserve_unknown_fields;
-use crate::{Addon, Approval, MachineHealthCheck, cidr};
+use crate::{Addon, Approval, LabelSelector, MachineHealthCheck, cidr};
 
 /// A Kubernetes cluster whose nodes are virtual machines: its version, host, control plane and network.
 ///
@@ -37,14 +37,14 @@ use crate::{Addon, Approval, MachineHealthCheck, cidr};
     printcolumn(name = "Version", type_ = "string", json_path = ".status.version", description = "The Kubernetes version of the API server."),
     printcolumn(name = "Nodes", type_ = "string", json_path = ".status.nodesSummary", description = "The number of Ready nodes and of desired nodes."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Host", type_ = "string", json_path = ".spec.hostRef.name", priority = 1, description = "The host of the machines."),
+    printcolumn(name = "Host", type_ = "string", json_path = ".status.host", priority = 1, description = "The host of the machines."),
     printcolumn(name = "Endpoint", type_ = "string", json_path = ".status.controlPlaneEndpoint", priority = 1, description = "Address and port of the API server."),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
     printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
     validation = Rule::new("size(self.metadata.name) <= 40").message("a DevCluster's name has at most 40 characters: the names of its machines contain it"),
     validation = Rule::new("!self.metadata.name.contains('.')").message("a DevCluster's name has no dots: the names of its machines contain it"),
     validation = Rule::new("!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')").message("spec.controlPlane.recoverFrom must name a control plane machine of this cluster: status.controlPlanes lists them"),
-    validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef").message("spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"),
+    validation = Rule::new("!has(self.spec.hostRef) || !has(oldSelf.spec.hostRef) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef").message("spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"),
     validation = Rule::new(format!("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || {}", same_control_plane())).message("of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed once the control plane is initialized: its machines hold the cluster's data"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.network == oldSelf.spec.network").message("spec.network cannot be changed once the control plane is initialized"),
     validation = Rule::new("has(self.spec.controlPlaneEndpoint) == has(oldSelf.spec.controlPlaneEndpoint) && (!has(self.spec.controlPlaneEndpoint) || self.spec.controlPlaneEndpoint == oldSelf.spec.controlPlaneEndpoint)").message("spec.controlPlaneEndpoint cannot be changed: certificates, kubeconfigs and nodes contain it"),
@@ -54,6 +54,7 @@ use crate::{Addon, Approval, MachineHealthCheck, cidr};
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
+    validation = ("!has(self.hostSelector) || !has(self.hostRef)", "set either hostRef, which names the host, or hostSelector, with which the operator chooses one"),
     validation = ("!has(self.network.nodeCIDR) || !cidr(self.network.nodeCIDR).containsCIDR(self.network.podCIDR) && !cidr(self.network.podCIDR).containsCIDR(self.network.nodeCIDR)", "network.nodeCIDR and network.podCIDR overlap"),
     validation = ("!(self.cni.type in ['Flannel', 'Cilium', 'Calico']) || !has(self.addons) || !self.addons.exists(a, a.name == self.cni.type.lowerAscii())", "addons contains the pod network that cni.type installs: remove it from addons, or set cni.type to None")
 )]
@@ -68,8 +69,12 @@ pub struct DevClusterSpec {
     /// first by name if several have the same age. Existing machines keep their release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_ref: Option<LocalReference>,
-    /// The `HypervisorHost` on which the machines run.
-    pub host_ref: LocalReference,
+    /// The `HypervisorHost` on which the machines run. If unset, the operator chooses one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host_ref: Option<LocalReference>,
+    /// Limits the hosts from which the operator chooses, by their labels. A cluster stays on its host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host_selector: Option<LabelSelector>,
     /// The machines of the control plane.
     pub control_plane: ControlPlane,
     /// The DNS name or IPv4 address at which nodes and users reach the API server, without a port (which is 6443). If unset,
@@ -134,6 +139,18 @@ pub struct DevClusterSpec {
     #[serde(default = "default_upgrade_history_limit")]
     #[schemars(range(min = 0, max = 100))]
     pub upgrade_history_limit: i32,
+}
+
+impl DevCluster {
+    /// Returns the name of the host that the cluster is on, or else of the one that it asks for.
+    pub fn host(&self) -> Option<&str> {
+        self.assigned_host().or_else(|| Some(&self.spec.host_ref.as_ref()?.name))
+    }
+
+    /// Returns the name of the host that the cluster is on, and never leaves.
+    pub fn assigned_host(&self) -> Option<&str> {
+        self.status.as_ref()?.host.as_deref()
+    }
 }
 
 fn default_upgrade_history_limit() -> i32 {
@@ -413,6 +430,9 @@ pub struct DevClusterStatus {
     /// One word for the state of the cluster, for display only. Use the conditions in scripts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
+    /// The `HypervisorHost` that the cluster is on. It never changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// The Kubernetes version that the API server reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::cidr;
 use crate::common::{TimingProfile, duration};
 use crate::containerd::Containerd;
+use crate::label_selector::LabelSelector;
 use crate::quantity::Quantity;
 
 /// A machine that runs virtual machines, and how much of it they can use.
@@ -30,6 +31,7 @@ use crate::quantity::Quantity;
     printcolumn(name = "Machines", type_ = "integer", json_path = ".status.machines", description = "The number of virtual machines that Seedbed manages."),
     printcolumn(name = "Orphans", type_ = "integer", json_path = ".status.orphanCount", description = "The number of resources whose owner no longer exists."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Unschedulable", type_ = "boolean", json_path = ".spec.unschedulable", priority = 1, description = "Whether the host is closed for new clusters."),
     printcolumn(name = "URI", type_ = "string", json_path = ".spec.libvirt.uri", priority = 1, description = "The connection URI of libvirt."),
     printcolumn(name = "Hypervisor", type_ = "string", json_path = ".status.hypervisorVersion", priority = 1, description = "The hypervisor and its version."),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
@@ -89,6 +91,16 @@ pub struct HypervisorHostSpec {
     #[serde(default = "default_disk_overcommit")]
     #[schemars(range(min = 1, max = 10_000))]
     pub disk_overcommit_percent: i32,
+    /// How much memory the machines of one namespace can have on this host, as a quantity. A lower limit stops no machine that
+    /// exists. If unset, there is no such limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_per_namespace: Option<Quantity>,
+    /// The namespaces that can create clusters on this host, by their labels. Clusters that exist stay. If unset, all can.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace_selector: Option<LabelSelector>,
+    /// If true, the host takes no new clusters. Those that it has keep running, and can get new machines.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unschedulable: bool,
     /// The timing profile for clusters on this host. If unset, it is `Relaxed` if the host emulates
     /// processors, and `Standard` otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]

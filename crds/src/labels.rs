@@ -1,4 +1,4 @@
-//! The form of node labels and taints. The API server of a child cluster refuses others, long after the machine was created.
+//! The form of labels and taints. The API server of a child cluster refuses others, long after the machine was created.
 
 use schemars::{Schema, SchemaGenerator, json_schema};
 
@@ -6,6 +6,15 @@ use schemars::{Schema, SchemaGenerator, json_schema};
 pub(crate) const KEY: &str = "^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$";
 /// The form of a value.
 pub(crate) const VALUE: &str = "^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$";
+
+/// Returns the schema of any labels.
+pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": 64,
+        "additionalProperties": {"type": "string", "maxLength": 63, "pattern": VALUE},
+    })
+}
 
 /// Returns the schema of a node's labels.
 pub(crate) fn node_labels(_: &mut SchemaGenerator) -> Schema {

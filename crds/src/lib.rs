@@ -18,6 +18,7 @@ mod dev_machine;
 mod health_check;
 mod hypervisor_host;
 mod kubernetes_release;
+mod label_selector;
 mod labels;
 mod node_pool;
 mod open_enum;
@@ -59,6 +60,7 @@ pub use kubernetes_release::{
     Architecture, Artifact, ContainerImage, GuestImage, KubernetesRelease, KubernetesReleaseSpec,
     KubernetesReleaseStatus, ReleaseComponents, ReleaseHostStatus,
 };
+pub use label_selector::{LabelOperator, LabelRequirement, LabelSelector};
 pub use node_pool::{IntOrPercent, NodePool, NodePoolSpec, NodePoolStatus, RolloutStrategy, UpgradeStrategy};
 pub use open_enum::UnknownValue;
 pub use quantity::Quantity;

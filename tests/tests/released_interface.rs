@@ -77,6 +77,19 @@ fn restates(rule: &Value, pattern: &Value) -> bool {
     }
 }
 
+/// Returns true if the rule is the old one with further alternatives.
+fn loosens(rule: &Value, old: &Value) -> bool {
+    rule.as_str().unwrap().ends_with(&format!(" || {}", old.as_str().unwrap()))
+}
+
+/// Returns true if the rule accepts every object without a field that the release did not have.
+fn needs_new_field(rule: &Value, released_fields: &Value) -> bool {
+    let guard = rule.as_str().unwrap().strip_prefix("!has(self.").and_then(|rest| rest.split_once(") || "));
+    guard.is_some_and(|(field, _)| {
+        field.chars().all(char::is_alphanumeric) && released_fields[field].is_null()
+    })
+}
+
 /// Returns where today's schema lacks a field of the released one, or may reject or change what that accepted.
 fn breaks(path: &str, released: &Value, today: &Value) -> Vec<String> {
     let (Some(old), Some(new)) = (released.as_object(), today.as_object()) else {
@@ -100,7 +113,9 @@ fn breaks(path: &str, released: &Value, today: &Value) -> Vec<String> {
             }
             "required" => is_subset(new, old),
             "x-kubernetes-validations" => entries(&rules(new)).all(|rule| {
-                entries(&rules(old)).any(|old| old == rule) || restates(rule, &released["pattern"])
+                entries(&rules(old)).any(|old| old == rule || loosens(rule, old))
+                    || restates(rule, &released["pattern"])
+                    || needs_new_field(rule, &released["properties"])
             }),
             "enum" => new.is_null() || (!old.is_null() && is_subset(old, new)),
             limit if limit.starts_with("max") => {
@@ -109,6 +124,8 @@ fn breaks(path: &str, released: &Value, today: &Value) -> Vec<String> {
             limit if limit.starts_with("min") => {
                 new.is_null() || (!old.is_null() && new.as_f64() <= old.as_f64())
             }
+            // A null would no longer be replaced by the default.
+            "nullable" if released["default"].is_null() => old == new || new == true,
             "pattern" => new.is_null() || old == new,
             _ => old == new,
         };

@@ -49,6 +49,11 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - description: Whether the host is closed for new clusters.
+      jsonPath: .spec.unschedulable
+      name: Unschedulable
+      priority: 1
+      type: boolean
     - description: The connection URI of libvirt.
       jsonPath: .spec.libvirt.uri
       name: URI
@@ -301,6 +306,74 @@ spec:
                 maximum: 1000.0
                 minimum: 1.0
                 type: integer
+              memoryPerNamespace:
+                description: |-
+                  How much memory the machines of one namespace can have on this host, as a quantity. A lower limit stops no machine that
+                  exists. If unset, there is no such limit.
+                maxLength: 20
+                nullable: true
+                x-kubernetes-int-or-string: true
+                x-kubernetes-validations:
+                - message: >-
+                    must be a quantity greater than 0 and at most 1Pi, such as 3Gi, 1.5Gi, 3G or
+                    3221225472
+                  rule: >-
+                    string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
+              namespaceSelector:
+                description: >-
+                  The namespaces that can create clusters on this host, by their labels. Clusters
+                  that exist stay. If unset, all can.
+                nullable: true
+                properties:
+                  matchExpressions:
+                    description: Further requirements.
+                    items:
+                      description: A requirement for one label.
+                      properties:
+                        key:
+                          description: The key of the label.
+                          maxLength: 317
+                          minLength: 1
+                          type: string
+                        operator:
+                          description: How the label is tested.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
+                          type: string
+                        values:
+                          description: The values for `In` and `NotIn`.
+                          items:
+                            maxLength: 63
+                            type: string
+                          maxItems: 256
+                          type: array
+                      required:
+                      - key
+                      - operator
+                      type: object
+                      x-kubernetes-validations:
+                      - message: "In and NotIn need values, and Exists and DoesNotExist take none, such as {key: team, operator: In, values: [web]}"
+                        rule: >-
+                          (has(self.values) && size(self.values) > 0) == (self.operator in ['In',
+                          'NotIn'])
+                    maxItems: 64
+                    type: array
+                  matchLabels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be empty, or letters, digits, -, _ and . that start and end with a letter
+                          or digit, such as web-1
+                        rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
+                    description: Labels that the object has to have, with these values.
+                    maxProperties: 64
+                    type: object
+                type: object
               nodeAddressRange:
                 description: |-
                   The IPv4 range from which every cluster gets a /24 for its machines. Nothing else that the host or the
@@ -480,6 +553,11 @@ spec:
                 - Relaxed
                 nullable: true
                 type: string
+              unschedulable:
+                description: >-
+                  If true, the host takes no new clusters. Those that it has keep running, and
+                  can get new machines.
+                type: boolean
             required:
             - nodeAddressRange
             type: object

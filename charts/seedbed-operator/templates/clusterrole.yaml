@@ -46,10 +46,9 @@ rules:
     resources: [configmaps]
     verbs: [get, list, create, update, delete]
   # The UID of kube-system identifies the seed cluster. The operator stores it in the domains and networks that it creates, because several seed
-  # clusters can use the same host.
+  # clusters can use the same host. It reads other namespaces for the `namespaceSelector` of a host.
   - apiGroups: [""]
     resources: [namespaces]
-    resourceNames: [kube-system]
     verbs: [get]
   - apiGroups: [events.k8s.io]
     resources: [events]

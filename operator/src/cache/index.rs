@@ -11,12 +11,12 @@ use kube::runtime::reflector::ObjectRef;
 use kube::{Resource, ResourceExt};
 use parking_lot::Mutex;
 
+/// The name of the host under which the index has clusters without one.
+pub const NO_HOST: &str = "";
+
 pub type NamespacedName = (String, String);
 
 /// Objects of one kind by the keys of what they reference. Clones share the same index.
-///
-/// References are immutable, but after a new list an object may have been replaced by another one with the
-/// same name.
 #[derive(Debug, Clone, Default)]
 pub struct Index(Arc<Mutex<Entries>>);
 

@@ -7,7 +7,7 @@ pub mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use index::{Index, cluster_key, host_key, pool_key, release_key};
+use index::{Index, NO_HOST, cluster_key, host_key, pool_key, release_key};
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Client, Resource, ResourceExt};
@@ -34,8 +34,9 @@ pub struct SharedWatches {
 impl SharedWatches {
     /// Creates all watches, and the future that runs them. It never completes by itself.
     pub fn new(client: &Client) -> (Self, impl Future<Output = ()> + Send + use<>) {
-        let (clusters, watch_clusters) =
-            SharedWatch::new(client, |cluster: &DevCluster| vec![host_key(&cluster.spec.host_ref.name)]);
+        let (clusters, watch_clusters) = SharedWatch::new(client, |cluster: &DevCluster| {
+            vec![host_key(cluster.host().unwrap_or(NO_HOST))]
+        });
         let (pools, watch_pools) = SharedWatch::new(client, |pool: &NodePool| {
             vec![cluster_key(&metadata::namespace(pool), &pool.spec.cluster_ref.name)]
         });
@@ -162,6 +163,10 @@ impl ObjectCaches {
 
     pub fn host(&self, name: &str) -> Option<HypervisorHost> {
         find(&self.hosts, None, name)
+    }
+
+    pub fn host_of(&self, cluster: &DevCluster) -> Option<HypervisorHost> {
+        self.host(cluster.host()?)
     }
 
     pub fn all_hosts(&self) -> Vec<HypervisorHost> {

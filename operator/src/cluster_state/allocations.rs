@@ -68,7 +68,7 @@ pub async fn create(
     allocations: &Allocations,
 ) -> Result<StoredAllocations, ReconcileError> {
     let mut labels = metadata::cluster_labels(cluster);
-    labels.insert(HOST_LABEL.to_owned(), cluster.spec.host_ref.name.clone());
+    labels.extend(cluster.host().map(|host| (HOST_LABEL.to_owned(), host.to_owned())));
     let owner_references = metadata::owner_reference(cluster).map(|owner| vec![owner]);
     let metadata = ObjectMeta { labels: Some(labels), owner_references, ..ObjectMeta::default() };
     Ok(StoredAllocations::new(config_map(client, cluster).create(metadata, allocations).await?, allocations))

@@ -144,7 +144,7 @@ impl Collector for ObjectCollector {
         let mut conditions = Family::new(&self.cluster_conditions);
         for_each(&self.clusters, |cluster, namespace, name| {
             let spec = &cluster.spec;
-            info.add([&spec.host_ref.name, name, namespace, &spec.version], 1.0);
+            info.add([cluster.host().unwrap_or_default(), name, namespace, &spec.version], 1.0);
             for condition in cluster.status.iter().flat_map(|status| &status.conditions) {
                 for (status, value) in statuses(condition) {
                     conditions.add([name, namespace, &condition.reason, status, &condition.type_], value);

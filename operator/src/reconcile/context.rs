@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use seedbed_hypervisor::Owner;
 
 use crate::cache::ObjectCaches;
@@ -90,6 +91,8 @@ pub struct ControllerContext {
     pub host_changes: Broadcaster<Owner>,
     /// When each machine's guest was last asked for errors of its components, and its answer.
     pub component_errors: TtlCache<(Duration, Option<String>)>,
+    /// When each cluster without a host was first seen, and the host that was chosen for it, which the cache may not show yet.
+    pub placements: Mutex<TtlCache<(Duration, Option<String>)>>,
 }
 
 impl ControllerContext {
@@ -117,6 +120,7 @@ impl ControllerContext {
             statuses: StatusWriter::new(clock.clone(), events.clone(), writes.clone()),
             host_changes: Broadcaster::default(),
             component_errors: TtlCache::default(),
+            placements: Mutex::default(),
             cluster_state,
             writes,
             caches,

@@ -36,7 +36,9 @@ pub trait ThrottledStatus: HasConditions + HasStatus {
 
 impl ThrottledStatus for DevCluster {
     fn is_urgent(old: &Self::Status, new: &Self::Status) -> bool {
-        old.initialized != new.initialized || summary_of(&old.conditions) != summary_of(&new.conditions)
+        old.initialized != new.initialized
+            || old.host != new.host
+            || summary_of(&old.conditions) != summary_of(&new.conditions)
     }
 }
 
@@ -220,6 +222,7 @@ fn event_type(condition: &Condition) -> EventType {
         Reason::MachineLost,
         Reason::HostNotFound,
         Reason::HostOperationFailed,
+        Reason::HostRefusesCluster,
         Reason::HostUnreachable,
         Reason::InsufficientCapacity,
         Reason::InvalidPatch,
@@ -227,6 +230,7 @@ fn event_type(condition: &Condition) -> EventType {
         Reason::NameConflict,
         Reason::NetworkPoliciesNotEnforced,
         Reason::NodeNotReady,
+        Reason::NoHostAvailable,
         Reason::NodeUnderPressure,
         Reason::NotRunning,
         Reason::OperatorOutdated,

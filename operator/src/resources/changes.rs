@@ -14,6 +14,7 @@ pub fn of_cluster(cluster: &DevCluster) -> impl PartialEq + Send + use<> {
     (
         (cluster.uid(), cluster.metadata.generation),
         cluster.metadata.deletion_timestamp.clone(),
+        status.and_then(|s| s.host.clone()),
         status.is_some_and(|s| s.initialized),
         status.and_then(|s| s.timing_profile),
         cluster.condition(condition::READY).is_some_and(|c| c.reason == Reason::RecoveringEtcd.as_str()),

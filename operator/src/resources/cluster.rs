@@ -1,7 +1,7 @@
 //! Questions about a `DevCluster`.
 
-use seedbed_crds::DevCluster;
 use seedbed_crds::conditions::condition;
+use seedbed_crds::{DevCluster, LocalReference};
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::pod_network;
 
@@ -12,6 +12,19 @@ use crate::resources::conditions::HasConditions;
 pub fn is_initialized(cluster: &DevCluster, allocations: Option<&Allocations>) -> bool {
     cluster.status.as_ref().is_some_and(|status| status.initialized)
         || allocations.is_some_and(|allocations| allocations.initialized)
+}
+
+/// Returns the host of a cluster that has one. The API server refuses a machine with the empty name that others get.
+pub fn host_ref(cluster: &DevCluster) -> LocalReference {
+    LocalReference { name: cluster.host().unwrap_or_default().to_owned() }
+}
+
+/// Says why there is no `HypervisorHost` for the cluster.
+pub fn missing_host(cluster: &DevCluster) -> String {
+    match cluster.host() {
+        Some(name) => format!("no HypervisorHost named {name} exists: create it"),
+        None => "the DevCluster has no host yet".to_owned(),
+    }
 }
 
 /// Returns true if the cluster has add-ons or had any, or if Helm installs its pod network.

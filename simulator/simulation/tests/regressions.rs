@@ -21,6 +21,8 @@ mod nodes;
 mod outages;
 #[path = "regressions/pki.rs"]
 mod pki;
+#[path = "regressions/placement.rs"]
+mod placement;
 #[path = "regressions/pools.rs"]
 mod pools;
 #[path = "regressions/specs.rs"]

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 pub fn cases() -> Vec<Case> {
     let mut cases = vec![
         Case::new("recovers from: a missing host", missing_host),
+        Case::new("recovers from: no host that takes the namespace", no_host_for_the_namespace),
         Case::new("recovers from: a missing release", missing_release),
         Case::new("recovers from: a reference to a release of another version", wrong_release_ref),
         Case::new("recovers from: a node CIDR that another cluster uses", node_cidr_in_use),
@@ -66,6 +67,32 @@ async fn missing_host(ctx: TestContext) {
     objects.create(host("unknown-host", "10.205.0.0/16")).await.unwrap();
     wait_for_valid_spec(&objects, "a").await;
     wait_until_capacity_blocked(&objects, "a").await;
+    delete_clusters(&objects, &["a"]).await;
+}
+
+async fn no_host_for_the_namespace(ctx: TestContext) {
+    let objects = ctx.create_namespace("placed").await;
+    ensure_release(&objects).await;
+    let for_namespace =
+        |name: &str| json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": name}}});
+    for (name, range) in [("placed-a", "10.251.0.0/16"), ("placed-b", "10.252.0.0/16")] {
+        let spec =
+            json!({"reservedMemory": "0", "memoryOvercommitPercent": 1000, "diskOvercommitPercent": 10_000});
+        let change =
+            json!({"metadata": {"labels": {"rack": "placed"}}, "spec": with(spec, &for_namespace("other"))});
+        objects.create(with(host(name, range), &change)).await.unwrap();
+        objects.wait_for_condition("HypervisorHost", name, "Ready", "True", &[]).await;
+    }
+    // Without a release, no machine starts.
+    let spec =
+        json!({"version": "v1.2.3", "hostRef": null, "hostSelector": {"matchLabels": {"rack": "placed"}}});
+    objects.create(with(cluster("a", ""), &json!({"spec": spec}))).await.unwrap();
+    let parts = ["NoHostAvailable", "does not match namespace placed: placed-a, placed-b"];
+    objects.wait_for_condition("DevCluster", "a", "Ready", "False", &parts).await;
+    patch_spec(&objects, "HypervisorHost", "placed-b", for_namespace("placed")).await;
+    objects.wait_for_condition("DevCluster", "a", "HostSelected", "True", &["chose host placed-b"]).await;
+    wait_for_spec_error(&objects, "a", &["ReleaseNotFound"]).await;
+    assert_eq!(objects.get("DevCluster", "a").await["status"]["host"], "placed-b");
     delete_clusters(&objects, &["a"]).await;
 }
 

@@ -58,7 +58,14 @@ fn clusters() -> Vec<InvalidObject> {
             wrong(json!({"version": "v1.35"})),
             &["spec.version", "v1.35", "such as v1.35.4"],
         ),
-        ("a cluster without a host", wrong(json!({"hostRef": null})), &["spec.hostRef: Required value"]),
+        ("a host and a selector of hosts", wrong(json!({"hostSelector": {}})), &["set either hostRef"]),
+        (
+            "a selector without values",
+            wrong(
+                json!({"hostRef": null, "hostSelector": {"matchExpressions": [{"key": "a", "operator": "In"}]}}),
+            ),
+            &["spec.hostSelector.matchExpressions[0]", "In and NotIn need values"],
+        ),
         (
             "a host without a name",
             wrong(json!({"hostRef": {"name": ""}})),

@@ -102,8 +102,10 @@ fn hosts(c: &mut Criterion) {
         memory_percent: 100,
         disk_bytes: 1 << 46,
         disk_percent: 100,
+        namespace_memory_bytes: None,
     };
     let request = ResourceRequest { memory_bytes: 2 << 30, disk_bytes: 20 << 30 };
+    let request = capacity::Claim { namespace: "default", request };
     let mut capacities = c.benchmark_group("room for one more machine on a host");
     for count in [10_usize, 1000] {
         let allocated = vec![request; count];

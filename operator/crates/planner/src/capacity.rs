@@ -1,5 +1,7 @@
 //! Checks whether a host has capacity for a machine or for snapshots.
 
+use std::collections::BTreeMap;
+
 use seedbed_crds::quantity::display;
 
 /// The capacity that a host offers to machines.
@@ -14,6 +16,8 @@ pub struct HostCapacity {
     pub disk_bytes: u64,
     /// The percentage of the storage pool that machines can request. More than 100 overcommits it.
     pub disk_percent: u32,
+    /// The memory that the machines of one namespace can request, in bytes.
+    pub namespace_memory_bytes: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -24,7 +28,8 @@ pub struct ResourceRequest {
 }
 
 impl ResourceRequest {
-    fn plus(self, other: Self) -> Self {
+    #[must_use]
+    pub fn plus(self, other: Self) -> Self {
         Self {
             memory_bytes: self.memory_bytes.saturating_add(other.memory_bytes),
             disk_bytes: self.disk_bytes.saturating_add(other.disk_bytes),
@@ -32,71 +37,143 @@ impl ResourceRequest {
     }
 }
 
-/// Checks whether a machine fits on the host besides the `allocated` ones. The error says what is missing and
-/// how to fix it.
-///
-/// `waiting` are the machines that have nothing on the host yet and precede this one, in their order. Those
-/// that fit come first, so that no two machines count on the same memory. Those that do not fit block no
-/// other machine.
+/// What a machine or a cluster of a namespace requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Claim<'a> {
+    pub namespace: &'a str,
+    pub request: ResourceRequest,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Resource {
+    Memory,
+    Disk,
+    NamespaceMemory,
+}
+
+/// A resource of which a host has too little left. The amounts are in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Shortage {
+    pub resource: Resource,
+    pub limit: u64,
+    pub left: u64,
+    pub request: u64,
+}
+
+/// How much of a host's capacity is taken.
+#[derive(Debug, Clone)]
+pub struct Usage<'a> {
+    capacity: HostCapacity,
+    taken: ResourceRequest,
+    memory_by_namespace: BTreeMap<&'a str, u64>,
+}
+
+impl<'a> Usage<'a> {
+    /// `waiting` are machines that have nothing on the host yet, in their order. Those that fit count, so that no two machines count
+    /// on the same memory. Those that do not fit block no other machine.
+    pub fn new(capacity: HostCapacity, allocated: &[Claim<'a>], waiting: &[Claim<'a>]) -> Self {
+        let mut usage =
+            Self { capacity, taken: ResourceRequest::default(), memory_by_namespace: BTreeMap::new() };
+        for claim in allocated {
+            usage.add(*claim);
+        }
+        for claim in waiting {
+            if usage.shortage(*claim).is_none() {
+                usage.add(*claim);
+            }
+        }
+        usage
+    }
+
+    fn add(&mut self, claim: Claim<'a>) {
+        self.taken = self.taken.plus(claim.request);
+        let memory = self.memory_by_namespace.entry(claim.namespace).or_default();
+        *memory = memory.saturating_add(claim.request.memory_bytes);
+    }
+
+    fn memory(&self) -> u64 {
+        let capacity = &self.capacity;
+        with_overcommit(
+            capacity.memory_bytes.saturating_sub(capacity.reserved_memory_bytes),
+            capacity.memory_percent,
+        )
+    }
+
+    fn memory_of(&self, namespace: &str) -> u64 {
+        self.memory_by_namespace.get(namespace).copied().unwrap_or(0)
+    }
+
+    /// Returns the memory that further machines of the namespace can request.
+    pub fn memory_left(&self, namespace: &str) -> u64 {
+        let limit = self.capacity.namespace_memory_bytes.unwrap_or(u64::MAX);
+        self.memory()
+            .saturating_sub(self.taken.memory_bytes)
+            .min(limit.saturating_sub(self.memory_of(namespace)))
+    }
+
+    /// Returns the first resource that does not suffice for the claim.
+    pub fn shortage(&self, Claim { namespace, request }: Claim<'_>) -> Option<Shortage> {
+        let disk = with_overcommit(self.capacity.disk_bytes, self.capacity.disk_percent);
+        let per_namespace = self.capacity.namespace_memory_bytes.unwrap_or(u64::MAX);
+        [
+            (Resource::Memory, self.memory(), self.taken.memory_bytes, request.memory_bytes),
+            (Resource::Disk, disk, self.taken.disk_bytes, request.disk_bytes),
+            (Resource::NamespaceMemory, per_namespace, self.memory_of(namespace), request.memory_bytes),
+        ]
+        .into_iter()
+        .find(|(_, limit, taken, request)| taken.saturating_add(*request) > *limit)
+        .map(|(resource, limit, taken, request)| Shortage {
+            resource,
+            limit,
+            left: limit.saturating_sub(taken),
+            request,
+        })
+    }
+}
+
+/// Checks whether a machine fits on the host besides the `allocated` ones and the `waiting` ones that precede it. The error says
+/// what is missing and how to fix it.
 pub fn check_fit(
     host: &str,
     capacity: &HostCapacity,
-    allocated: &[ResourceRequest],
-    waiting: &[ResourceRequest],
-    request: ResourceRequest,
+    allocated: &[Claim<'_>],
+    waiting: &[Claim<'_>],
+    claim: Claim<'_>,
 ) -> Result<(), String> {
-    let memory = with_overcommit(
-        capacity.memory_bytes.saturating_sub(capacity.reserved_memory_bytes),
-        capacity.memory_percent,
-    );
-    let disk = with_overcommit(capacity.disk_bytes, capacity.disk_percent);
-    let mut taken = allocated.iter().copied().fold(ResourceRequest::default(), ResourceRequest::plus);
-    for older in waiting {
-        let with_older = taken.plus(*older);
-        if with_older.memory_bytes <= memory && with_older.disk_bytes <= disk {
-            taken = with_older;
+    let Some(shortage) = Usage::new(*capacity, allocated, waiting).shortage(claim) else { return Ok(()) };
+    let Shortage { resource, limit, left, request } = shortage;
+    let (resource, field, setting, details) = match resource {
+        Resource::Memory => {
+            let details = format!(
+                "total {}, reserved {}, memoryOvercommitPercent {}",
+                display(capacity.memory_bytes),
+                display(capacity.reserved_memory_bytes),
+                capacity.memory_percent,
+            );
+            ("memory", "memory", "memoryOvercommitPercent", details)
         }
-    }
-    let needed = taken.plus(request);
-    if needed.memory_bytes > memory {
-        let details = format!(
-            "total {}, reserved {}, memoryOvercommitPercent {}",
-            display(capacity.memory_bytes),
-            display(capacity.reserved_memory_bytes),
-            capacity.memory_percent,
-        );
-        let amounts = [memory, taken.memory_bytes, request.memory_bytes];
-        return Err(shortage(host, ["memory", "memory"], &details, amounts));
-    }
-    if needed.disk_bytes > disk {
-        let details = format!(
-            "storage pool {}, diskOvercommitPercent {}",
-            display(capacity.disk_bytes),
-            capacity.disk_percent,
-        );
-        let amounts = [disk, taken.disk_bytes, request.disk_bytes];
-        return Err(shortage(host, ["disk space", "disk"], &details, amounts));
-    }
-    Ok(())
-}
-
-/// Describes a resource that the host lacks, by its name and its field in the specs.
-fn shortage(
-    host: &str,
-    [resource, field]: [&str; 2],
-    details: &str,
-    [limit, taken, request]: [u64; 3],
-) -> String {
-    let (left, limit_text, requested) =
-        (display(limit.saturating_sub(taken)), display(limit), display(request));
-    if request > limit {
-        return format!(
-            "host {host} has {limit_text} of {resource} for machines ({details}), and this machine requests {requested}: it never fits; reduce this machine's {field}, or raise the host's {field}OvercommitPercent"
-        );
-    }
-    format!(
-        "host {host} has {left} of {limit_text} of {resource} left for machines ({details}), and this machine requests {requested}: delete machines, reduce this machine's {field}, or raise the host's {field}OvercommitPercent"
-    )
+        Resource::Disk => {
+            let details = format!(
+                "storage pool {}, diskOvercommitPercent {}",
+                display(capacity.disk_bytes),
+                capacity.disk_percent
+            );
+            ("disk space", "disk", "diskOvercommitPercent", details)
+        }
+        Resource::NamespaceMemory => {
+            ("memory", "memory", "memoryPerNamespace", format!("the limit for namespace {}", claim.namespace))
+        }
+    };
+    let (left, limit_text, requested) = (display(left), display(limit), display(request));
+    Err(if request > limit {
+        format!(
+            "host {host} has {limit_text} of {resource} for machines ({details}), and this machine requests {requested}: it never fits; reduce this machine's {field}, or raise the host's {setting}"
+        )
+    } else {
+        format!(
+            "host {host} has {left} of {limit_text} of {resource} left for machines ({details}), and this machine requests {requested}: delete machines, reduce this machine's {field}, or raise the host's {setting}"
+        )
+    })
 }
 
 /// Checks whether snapshots of that size fit on the host besides all machines. The error says what is missing
@@ -136,10 +213,14 @@ mod tests {
         memory_percent: 100,
         disk_bytes: 100 * GI,
         disk_percent: 100,
+        namespace_memory_bytes: None,
     };
 
-    fn request(memory: u64, disk: u64) -> ResourceRequest {
-        ResourceRequest { memory_bytes: memory * GI, disk_bytes: disk * GI }
+    fn request(memory: u64, disk: u64) -> Claim<'static> {
+        Claim {
+            namespace: "web",
+            request: ResourceRequest { memory_bytes: memory * GI, disk_bytes: disk * GI },
+        }
     }
 
     #[test]
@@ -163,7 +244,7 @@ mod tests {
 
     #[test]
     fn waiting_machine_blocks_others_only_if_it_fits() {
-        let fits = |waiting: &[ResourceRequest]| {
+        let fits = |waiting: &[Claim<'_>]| {
             check_fit("h", &CAPACITY, &[request(4, 10)], waiting, request(4, 10)).is_ok()
         };
         for never_or_later in [request(100, 10), request(u64::MAX / GI, 10), request(12, 10), request(1, 95)]
@@ -184,10 +265,25 @@ mod tests {
 
     #[test]
     fn snapshots_fit_only_besides_all_machines() {
-        let allocated = [request(4, 50), request(4, 30)];
+        let allocated = [request(4, 50).request, request(4, 30).request];
         assert_eq!(check_snapshots_fit("h", &CAPACITY, &allocated, 20 * GI), Ok(()));
         let message = check_snapshots_fit("h", &CAPACITY, &allocated, 21 * GI).unwrap_err();
         assert!(message.contains("20.0Gi of 100.0Gi") && message.contains("up to 21.0Gi"), "{message}");
+    }
+
+    #[test]
+    fn each_namespace_has_its_own_limit() {
+        let capacity = HostCapacity { namespace_memory_bytes: Some(6 * GI), ..CAPACITY };
+        let message = check_fit("h", &capacity, &[request(4, 1)], &[], request(3, 1)).unwrap_err();
+        for part in ["2.0Gi of 6.0Gi", "namespace web", "memoryPerNamespace"] {
+            assert!(message.contains(part), "{message}");
+        }
+        // Machines that wait for their namespace's limit hold no memory of the host.
+        let other = Claim { namespace: "db", ..request(6, 1) };
+        assert_eq!(
+            check_fit("h", &capacity, &[request(4, 1)], &[request(3, 1), request(3, 1)], other),
+            Ok(())
+        );
     }
 
     #[test]

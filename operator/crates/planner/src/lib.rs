@@ -23,6 +23,7 @@ pub mod machine_template;
 pub mod names;
 pub mod node_pool;
 mod observed;
+pub mod placement;
 pub mod pod_network;
 pub mod quorum;
 pub mod upgrade;

@@ -214,7 +214,7 @@ async fn commit_late_snapshots(
     let Some(cluster) = ctx.caches.cluster(&namespace, name) else {
         return Ok(());
     };
-    let Some(host) = ctx.caches.host(&cluster.spec.host_ref.name) else {
+    let Some(host) = ctx.caches.host_of(&cluster) else {
         return Ok(());
     };
     let hypervisor = ctx.hosts.hypervisor(&host);

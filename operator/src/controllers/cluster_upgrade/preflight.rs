@@ -28,6 +28,7 @@ use crate::hosts::capacity::{host_capacity, resource_request};
 use crate::hosts::releases;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
+use crate::resources::cluster::missing_host;
 use crate::resources::conditions::{HasConditions, find};
 use crate::resources::machine::control_planes;
 use crate::resources::{cluster, machine};
@@ -241,7 +242,7 @@ async fn observe(
         observe_host(upgradable, to, reconciler).await;
     PreflightInput {
         cluster: metadata::name(cluster),
-        host: cluster.spec.host_ref.name.clone(),
+        host: cluster.host().unwrap_or_default().to_owned(),
         etcd: view
             .api_version
             .known()
@@ -294,10 +295,9 @@ struct HostObservation {
 
 async fn observe_host(upgradable: &Upgradable<'_>, to: Version, reconciler: &Reconciler) -> HostObservation {
     let ctx = &*reconciler.ctx;
-    let name = &upgradable.cluster.spec.host_ref.name;
     let (cluster, machines) = (upgradable.cluster, &upgradable.machines);
-    let Some(host) = ctx.caches.host(name) else {
-        let why = format!("no HypervisorHost named {name} exists");
+    let Some(host) = ctx.caches.host_of(cluster) else {
+        let why = missing_host(cluster);
         return HostObservation {
             release: Observed::unknown(why.clone()),
             upgrade_disk: None,

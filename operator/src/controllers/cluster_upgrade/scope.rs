@@ -20,6 +20,7 @@ use crate::error::ReconcileError;
 use crate::hosts::guest::guest_of;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
+use crate::resources::cluster::missing_host;
 use crate::resources::machine;
 use crate::resources::machine::control_planes;
 use crate::resources::upgrade::JournalEntry;
@@ -61,9 +62,8 @@ impl UpgradeScope {
         ctx: &ControllerContext,
     ) -> Result<Result<Self, String>, ReconcileError> {
         let missing = |what: &str| Ok(Err(what.to_owned()));
-        let name = &cluster.spec.host_ref.name;
-        let Some(host) = ctx.caches.host(name) else {
-            return Ok(Err(format!("no HypervisorHost named {name} exists: create it")));
+        let Some(host) = ctx.caches.host_of(&cluster) else {
+            return Ok(Err(missing_host(&cluster)));
         };
         let stored = ctx.cluster_state.allocations(&cluster).await?;
         let Some(child) = ctx.child_clients.client_for(&cluster, stored.as_ref()).await? else {

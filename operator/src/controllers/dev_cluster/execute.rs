@@ -24,6 +24,7 @@ use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
 use crate::reconcile::delete::{delete, delete_if_unchanged};
 use crate::reconcile::{ControllerContext, file_contents, finalizer};
+use crate::resources::cluster::host_ref;
 use crate::resources::{machine, worker_version};
 
 pub async fn execute(
@@ -154,7 +155,7 @@ async fn create_control_plane(
     let spec = DevMachineSpec {
         cluster_ref: LocalReference { name: metadata::name(cluster) },
         pool_ref: None,
-        host_ref: cluster.spec.host_ref.clone(),
+        host_ref: host_ref(cluster),
         role: MachineRole::ControlPlane,
         version: version.to_owned(),
         release_ref: ctx.caches.release_ref(cluster, version),

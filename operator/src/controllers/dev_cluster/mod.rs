@@ -9,6 +9,7 @@ mod lost_allocations;
 mod network;
 mod observe;
 mod orphaned_nodes;
+mod placement;
 mod pod_problems;
 mod scope;
 mod status;
@@ -79,6 +80,13 @@ async fn reconcile(cached: &DevCluster, ctx: &ControllerContext) -> Result<Actio
             Ok(()) => Ok(Action::requeue(Duration::ZERO)),
             Err(error) => report_failure(&api, &cluster, None, effect.describe(), error, ctx).await,
         };
+    }
+    if cluster.host().is_none() {
+        match placement::reconcile(&api, &cluster, ctx).await {
+            Ok(Some(action)) => return Ok(action),
+            Ok(None) => {}
+            Err(error) => return report_failure(&api, &cluster, None, "choosing a host", error, ctx).await,
+        }
     }
     let scope = match Box::pin(scope::load(cluster.clone(), ctx)).await {
         Err(error) if error.is_newer_format() => {

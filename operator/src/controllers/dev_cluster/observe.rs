@@ -55,9 +55,12 @@ pub async fn observe(
         Some((_, hypervisor)) => hypervisor.network(&scope.network()).await,
     };
     let found_network = network_info.as_ref().ok().and_then(Option::as_ref);
+    let uid = metadata::uid(&scope.cluster);
+    let lacks_network =
+        network_info.is_ok() && !found_network.is_some_and(|network| network.belongs_to(&uid));
     Ok(ClusterObservation {
         paused: scope.cluster.spec.paused,
-        spec: validation::validate(scope, &files, ctx).await?,
+        spec: validation::validate(scope, &files, lacks_network, ctx).await?,
         host: match &scope.host {
             None => Observed::unknown("the HypervisorHost does not exist"),
             Some((_, hypervisor)) => Observed::from(hypervisor.host().await).map(drop),
@@ -152,7 +155,7 @@ pub async fn observe_deletion(
         None if scope.stored.is_none() || retain => Observed::Known(false),
         None => Observed::unknown(format!(
             "HypervisorHost {} does not exist: create it again to delete the network there, or set spec.deletionPolicy to Retain to leave the network on the host",
-            scope.cluster.spec.host_ref.name
+            scope.cluster.host().unwrap_or_default()
         )),
         Some((_, hypervisor)) => Observed::from(hypervisor.network(&scope.network()).await)
             .map(|found| found.is_some_and(|network| network.belongs_to(&uid))),

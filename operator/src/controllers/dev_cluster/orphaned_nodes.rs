@@ -49,7 +49,7 @@ pub async fn delete(
 /// not report. A node that a user joined stays, and one that waits for a finalizer is deleted already.
 fn is_orphaned(node: &Node, machines: &[DevMachine], scope: &ClusterScope) -> bool {
     let provider_id = node.spec.as_ref().and_then(|spec| spec.provider_id.as_deref());
-    provider_id.is_some_and(|id| names::is_on_host(id, &scope.cluster.spec.host_ref.name))
+    provider_id.zip(scope.cluster.host()).is_some_and(|(id, host)| names::is_on_host(id, host))
         && node.metadata.deletion_timestamp.is_none()
         && !nodes::is_ready(node)
         && !machines.iter().any(|machine| machine.name_any() == node.name_any())

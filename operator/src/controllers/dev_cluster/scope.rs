@@ -24,7 +24,7 @@ use crate::resources::{machine, timing_profile};
 /// A cluster with the objects that it references.
 pub struct ClusterScope {
     pub cluster: DevCluster,
-    /// Its host, with a connection; none if `spec.hostRef` names no host.
+    /// Its host, with a connection; none if it has none, or if that does not exist.
     pub host: Option<(HypervisorHost, Arc<dyn Hypervisor>)>,
     /// Its allocations; none before they are written, and while they are unusable.
     pub stored: Option<StoredAllocations>,
@@ -109,7 +109,7 @@ impl ClusterScope {
 
 /// Loads everything that the cluster references.
 pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<ClusterScope, ReconcileError> {
-    let host = ctx.caches.host(&cluster.spec.host_ref.name).map(|host| {
+    let host = ctx.caches.host_of(&cluster).map(|host| {
         let hypervisor = ctx.hosts.hypervisor(&host);
         (host, hypervisor)
     });

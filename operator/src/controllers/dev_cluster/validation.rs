@@ -7,9 +7,11 @@ use kube::ResourceExt;
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{DevCluster, DevClusterSpec, HypervisorHost, LocalReference};
 use seedbed_planner::cluster::SpecError;
+use seedbed_planner::placement::admits_namespace;
 use seedbed_planner::{ipam, names};
 
 use super::network::used_cidrs;
+use super::placement;
 use super::scope::ClusterScope;
 use crate::cache::ObjectCaches;
 use crate::error::ReconcileError;
@@ -21,20 +23,39 @@ use crate::resources::cluster::is_initialized;
 use crate::resources::{release, timing_profile};
 
 /// Returns the first error, or else warnings about settings that only a cluster which already runs may have.
+/// `lacks_network` is true if the host has answered that it has no network of the cluster.
 pub async fn validate(
     scope: &ClusterScope,
     files: &Files,
+    lacks_network: bool,
     ctx: &ControllerContext,
 ) -> Result<Result<Vec<String>, SpecError>, ReconcileError> {
     let spec = &scope.cluster.spec;
     let problem = |reason, message: String| Ok(Err(SpecError { reason, message }));
     let Some((host, _)) = &scope.host else {
-        let message = format!(
-            "spec.hostRef: no HypervisorHost named {} exists: create it, or reference an existing one",
-            spec.host_ref.name
-        );
+        let name = scope.cluster.host().unwrap_or_default();
+        let message = match scope.cluster.assigned_host() {
+            None => format!(
+                "spec.hostRef: no HypervisorHost named {name} exists: create it, or reference an existing one"
+            ),
+            Some(_) => {
+                format!("the cluster is on HypervisorHost {name}, which no longer exists: create it again")
+            }
+        };
         return problem(Reason::HostNotFound, message);
     };
+    // Patches and the endpoint cannot be changed once the cluster runs, so an error would stop it for good.
+    let is_running = is_initialized(&scope.cluster, scope.allocations());
+    let mut warnings = Vec::from_iter(files.warning.clone());
+    match other_host_in_spec(spec, host) {
+        Some(message) if spec.host_ref.is_some() && !is_running => {
+            return problem(Reason::InvalidSpec, message);
+        }
+        message => warnings.extend(message),
+    }
+    if lacks_network && let Some(message) = refusal(scope, host, ctx).await? {
+        return problem(Reason::HostRefusesCluster, message);
+    }
     if host.spec.simulated.is_some() && spec.control_plane.replicas > 1 {
         let message = format!(
             "spec.controlPlane.replicas: found {}, expected 1 on simulated host {}, which has no etcd",
@@ -59,9 +80,6 @@ pub async fn validate(
     if let Err(message) = &files.contents {
         return problem(Reason::SecretNotFound, message.clone());
     }
-    // Patches and the endpoint cannot be changed once the cluster runs, so an error would stop it for good.
-    let is_running = is_initialized(&scope.cluster, scope.allocations());
-    let mut warnings = Vec::from_iter(files.warning.clone());
     for conflict in conflicts {
         let is_tolerated = match conflict.needs_single_control_plane {
             true if scope.desired_control_planes() == 1 => continue,
@@ -77,6 +95,50 @@ pub async fn validate(
         Some(message) if !is_running => problem(Reason::NameConflict, message),
         conflict => Ok(Ok(warnings.into_iter().chain(conflict).collect())),
     }
+}
+
+/// Returns the problem if the spec asks for another host than the one that the cluster is on.
+fn other_host_in_spec(spec: &DevClusterSpec, host: &HypervisorHost) -> Option<String> {
+    let name = host.name_any();
+    let found = match (&spec.host_ref, &spec.host_selector) {
+        (Some(asked), _) if asked.name != name => format!("spec.hostRef names {}", asked.name),
+        (_, Some(selector)) if !selector.matches(host.labels()) => {
+            "spec.hostSelector selects other hosts".to_owned()
+        }
+        _ => return None,
+    };
+    Some(format!(
+        "{found}, but the cluster is on host {name} and does not move: change the field back, or delete the cluster and create it again"
+    ))
+}
+
+/// Returns why the host does not take a cluster that has no network there.
+async fn refusal(
+    scope: &ClusterScope,
+    host: &HypervisorHost,
+    ctx: &ControllerContext,
+) -> Result<Option<String>, ReconcileError> {
+    let (cluster, name) = (&scope.cluster, host.name_any());
+    // Only the status counts: whoever can write ConfigMaps in the namespace can make up allocations.
+    if is_initialized(cluster, None) {
+        return Ok(None);
+    }
+    let labels = placement::namespace_labels(cluster, std::slice::from_ref(host), ctx).await?;
+    let cause = if !admits_namespace(&host.spec, &labels) {
+        format!(
+            "its namespaceSelector does not match the labels of namespace {}",
+            metadata::namespace(cluster)
+        )
+    } else if host.spec.unschedulable && cluster.assigned_host().is_none() {
+        "it is unschedulable".to_owned()
+    } else {
+        return Ok(None);
+    };
+    let remedy = match cluster.assigned_host() {
+        None => "reference another host, or remove spec.hostRef so that the operator chooses one",
+        Some(_) => "delete the cluster and create it again",
+    };
+    Ok(Some(format!("HypervisorHost {name} does not take this cluster, because {cause}: {remedy}")))
 }
 
 /// Returns the problem if `spec.controlPlaneEndpoint` belongs to another cluster. Of two clusters, the older one keeps it.
@@ -97,8 +159,7 @@ fn endpoint_conflict(cluster: &DevCluster, caches: &ObjectCaches) -> Option<Stri
     let clusters = caches.clusters.state();
     let owner = clusters.iter().filter_map(|other| other.0.as_ref().ok()).find(|other| {
         // Hosts can use the same private addresses.
-        let is_same_place =
-            endpoint.parse::<Ipv4Addr>().is_err() || other.spec.host_ref == cluster.spec.host_ref;
+        let is_same_place = endpoint.parse::<Ipv4Addr>().is_err() || other.host() == cluster.host();
         other.spec.control_plane_endpoint.as_ref() == Some(endpoint)
             && is_same_place
             && other.uid() != cluster.uid()

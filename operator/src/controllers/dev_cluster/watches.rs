@@ -10,7 +10,7 @@ use kube::runtime::reflector::ObjectRef;
 use seedbed_crds::{DevCluster, KubernetesRelease};
 
 use crate::cache::SharedWatches;
-use crate::cache::index::host_key;
+use crate::cache::index::{NO_HOST, host_key};
 use crate::kube_ext::metadata::object_ref;
 use crate::reconcile::ControllerContext;
 use crate::resources::changes;
@@ -35,7 +35,9 @@ pub fn controller(
             Some(ObjectRef::new(&name).within(&pool.namespace()?))
         }))
         .reconcile_on(watches.hosts.changed_by(changes::of_host).flat_map_unordered(None, move |host| {
-            let clusters = on_host.caches.cluster_index.object_refs(&host_key(&host.name_any()));
+            let index = &on_host.caches.cluster_index;
+            let mut clusters = index.object_refs(&host_key(&host.name_any()));
+            clusters.extend(index.object_refs(&host_key(NO_HOST)));
             stagger(&on_host.clock, clusters)
         }))
         .reconcile_on(

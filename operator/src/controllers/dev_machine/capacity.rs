@@ -2,10 +2,10 @@
 
 use seedbed_crds::{DevMachine, MachineRole};
 use seedbed_planner::Observed;
-use seedbed_planner::capacity::{self, ResourceRequest};
+use seedbed_planner::capacity::{self, Claim};
 
 use super::scope::MachineScope;
-use crate::hosts::capacity::{host_capacity, resource_request};
+use crate::hosts::capacity::{claim, host_capacity};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::resources::machine;
@@ -23,16 +23,17 @@ pub async fn check(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Re
         .partition(machine::is_allocated);
     waiting.retain(|other| comes_first(other, &scope.machine));
     waiting.sort_by_key(|m| (m.spec.role == MachineRole::Worker, creation_order(m)));
-    let requests = |machines: &[DevMachine]| -> Vec<ResourceRequest> {
-        machines.iter().map(|m| resource_request(&m.spec.machine, &machine::current_size(m))).collect()
-    };
     Observed::Known(capacity::check_fit(
         &metadata::name(&scope.host),
         &host_capacity(&host_info, &scope.host.spec),
-        &requests(&allocated),
-        &requests(&waiting),
-        resource_request(&scope.machine.spec.machine, &machine::desired_size(&scope.machine)),
+        &claims(&allocated),
+        &claims(&waiting),
+        claim(&scope.machine, &machine::desired_size(&scope.machine)),
     ))
+}
+
+fn claims(machines: &[DevMachine]) -> Vec<Claim<'_>> {
+    machines.iter().map(|m| claim(m, &machine::current_size(m))).collect()
 }
 
 /// Returns true if `own` has to leave room for `other`. Control planes come before workers, which are useless without them.

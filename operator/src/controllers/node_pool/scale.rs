@@ -23,6 +23,7 @@ use crate::kube_ext::metadata::describe;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::delete::delete;
 use crate::render::ClusterConfig;
+use crate::resources::cluster::{host_ref, is_initialized};
 use crate::resources::conditions::HasConditions;
 use crate::resources::{machine, timing_profile, worker_version};
 use crate::runtime::effect;
@@ -148,9 +149,11 @@ fn usable_cluster<'a>(scope: &'a PoolScope, ctx: &ControllerContext) -> Result<&
         );
         return Err(ReadySummary::Stalled(Reason::NameConflict, message));
     }
-    let Some(host) = ctx.caches.host(&cluster.spec.host_ref.name) else {
-        let message =
-            format!("the DevCluster's HypervisorHost {} does not exist", cluster.spec.host_ref.name);
+    let without_host =
+        || ReadySummary::Progressing(Reason::Provisioning, "the DevCluster has no host yet".to_owned());
+    let name = cluster.host().ok_or_else(without_host)?;
+    let Some(host) = ctx.caches.host(name) else {
+        let message = format!("the DevCluster's HypervisorHost {name} does not exist");
         return Err(ReadySummary::Progressing(Reason::HostNotFound, message));
     };
     let validation = ClusterConfig::new(cluster, timing_profile::for_cluster(cluster, &host), &host.spec)
@@ -164,6 +167,10 @@ fn usable_cluster<'a>(scope: &'a PoolScope, ctx: &ControllerContext) -> Result<&
     }
     if let Err(message) = &scope.contents {
         return Err(ReadySummary::Stalled(Reason::SecretNotFound, message.clone()));
+    }
+    // A machine cannot follow a corrected `spec.hostRef`.
+    if cluster.assigned_host().is_none() && scope.machines.is_empty() && !is_initialized(cluster, None) {
+        return Err(without_host());
     }
     Ok(cluster)
 }
@@ -205,7 +212,7 @@ fn new_machine(
     let spec = DevMachineSpec {
         cluster_ref: LocalReference { name: metadata::name(cluster) },
         pool_ref: Some(LocalReference { name: metadata::name(pool) }),
-        host_ref: cluster.spec.host_ref.clone(),
+        host_ref: host_ref(cluster),
         role: MachineRole::Worker,
         version: version.to_owned(),
         release_ref,

@@ -36,6 +36,8 @@ pub struct Sizes {
     pub workers: usize,
     /// The number of hosts, or 0 for the default.
     pub hosts: usize,
+    /// Whether the operator chooses the hosts.
+    pub places: bool,
 }
 
 impl Sizes {
@@ -175,7 +177,12 @@ impl Benchmark {
                     let objects = Objects::new(client, &namespace(number));
                     let name = format!("c{number:04}");
                     let host = host_name(number % sizes.hosts());
-                    objects.create(fixtures::cluster(&name, &host)).await.unwrap();
+                    let host_ref = if sizes.places { Value::Null } else { json!({"name": host}) };
+                    let cluster = fixtures::with(
+                        fixtures::cluster(&name, &host),
+                        &json!({"spec": {"hostRef": host_ref}}),
+                    );
+                    objects.create(cluster).await.unwrap();
                     if sizes.workers > 0 {
                         let pool = fixtures::pool(&format!("{name}-w"), &name);
                         let replicas = json!({"spec": {"replicas": sizes.workers}});
@@ -184,6 +191,16 @@ impl Benchmark {
                 }
             })
             .await;
+    }
+
+    /// Returns the least and the most clusters that a host has.
+    pub async fn clusters_per_host(&self) -> [usize; 2] {
+        let api = Api::<DynamicObject>::all_with(self.client().await, &resource("DevCluster"));
+        let all = api.list(&kube::api::ListParams::default()).await.unwrap();
+        let count =
+            |number| all.iter().filter(|cluster| cluster.data["status"]["host"] == host_name(number)).count();
+        let counts: Vec<_> = (0..self.sizes.hosts()).map(count).collect();
+        [counts.iter().min(), counts.iter().max()].map(|count| *count.unwrap())
     }
 
     /// Creates clusters one by one on responsive hosts. Returns the seconds until each of them was Ready.

@@ -55,6 +55,7 @@ fn main() {
         clusters: number_from_env("CLUSTERS", 1000),
         workers: number_from_env("WORKERS", 0),
         hosts: number_from_env("HOSTS", 0),
+        places: number_from_env("PLACE", 0) == 1,
     };
     std::fs::create_dir_all(&out).unwrap();
     let benchmark = Benchmark::start(&out, sizes);
@@ -81,7 +82,12 @@ async fn measure(benchmark: &Benchmark) -> Value {
     let ready = began.elapsed();
     let creation = benchmark.cpu_time().since(&before);
     let requests = benchmark.requests();
-    log(&format!("{} clusters Ready after {:.1} s", sizes.clusters, ready.as_secs_f64()));
+    let per_host = benchmark.clusters_per_host().await;
+    log(&format!(
+        "{} clusters Ready after {:.1} s, {per_host:?} on each host",
+        sizes.clusters,
+        ready.as_secs_f64()
+    ));
 
     let settled = benchmark.wait_until_idle(IDLE_BEFORE).await;
     let requests_settled = benchmark.requests();
@@ -131,6 +137,7 @@ async fn measure(benchmark: &Benchmark) -> Value {
     };
     json!({
         "clusters": sizes.clusters, "workers": sizes.workers, "hosts": sizes.hosts(),
+        "clusters_per_host": per_host,
         "seconds_to_apply": applied.as_secs_f64(),
         "seconds_to_ready": ready.as_secs_f64(),
         "seconds_to_quiet": settled.as_secs_f64(),

@@ -1,5 +1,6 @@
 //! The conditions about a cluster's spec, host, release and network.
 
+use seedbed_crds::DevCluster;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_planner::Observed;
 use seedbed_planner::cluster::{ClusterObservation, Decision};
@@ -7,6 +8,7 @@ use seedbed_planner::conditions::{ConditionUpdate, Status};
 
 use crate::capabilities;
 use crate::controllers::dev_cluster::scope::ClusterScope;
+use crate::resources::conditions::HasConditions;
 
 pub fn spec(observed: &ClusterObservation) -> ConditionUpdate {
     match &observed.spec {
@@ -27,7 +29,7 @@ pub fn host(scope: &ClusterScope, observed: &ClusterObservation) -> ConditionUpd
             type_,
             false,
             Reason::HostNotFound,
-            "spec.hostRef references a HypervisorHost that does not exist",
+            "the cluster's HypervisorHost does not exist",
         ),
         (_, Observed::Known(())) => {
             ConditionUpdate::new(type_, true, Reason::HostReachable, "the host responds")
@@ -36,6 +38,12 @@ pub fn host(scope: &ClusterScope, observed: &ClusterObservation) -> ConditionUpd
             ConditionUpdate::new(type_, Status::Unknown, Reason::HostUnreachable, why.to_string())
         }
     }
+}
+
+/// Returns the condition that the choice of the host left. Nothing else remembers the reasons.
+pub fn host_selected(cluster: &DevCluster) -> Option<ConditionUpdate> {
+    let old = cluster.condition(condition::HOST_SELECTED).filter(|old| old.status == "True")?;
+    Some(ConditionUpdate::new(condition::HOST_SELECTED, true, Reason::HostSelected, old.message.clone()))
 }
 
 /// Returns the state of the release as the machines report it, because they wait for its files.

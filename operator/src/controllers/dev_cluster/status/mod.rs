@@ -4,7 +4,7 @@ mod infrastructure;
 mod machines;
 mod workloads;
 
-use infrastructure::{host, kernel_isolation, network, release, spec};
+use infrastructure::{host, host_selected, kernel_isolation, network, release, spec};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
@@ -13,11 +13,12 @@ use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
     ControlPlaneStatus, DevCluster, DevClusterStatus, DevMachine, MachineRole, NetworkStatus,
 };
-use seedbed_planner::cluster::{Assessment, ClusterObservation, Decision};
+use seedbed_planner::cluster::{Assessment, ClusterObservation, Decision, Effect};
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
 use seedbed_planner::decision::Wait;
 use seedbed_planner::health_check::HealthCheckResult;
 use seedbed_planner::machine::Outage;
+use seedbed_planner::placement::Placement;
 use seedbed_planner::{ipam, names};
 use workloads::{dns, network_policy, workloads};
 
@@ -63,6 +64,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
         kernel_isolation(scope),
         version_drift(scope, assessment),
     ];
+    updates.extend(host_selected(cluster));
     if let (HealthCheckResult::Blocked(why), None) = (&assessment.health, &assessment.recovery) {
         explain_unhealthy_machines(&mut updates, why);
     }
@@ -79,7 +81,10 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     // What an initialized cluster was allocated never changes, even while it cannot be read.
     let is_unreadable = scope.stored.is_none() && old.initialized;
     let last = if is_unreadable { old.clone() } else { DevClusterStatus::default() };
+    // Until then, `spec.hostRef` can be corrected.
+    let is_on_host = scope.stored.is_some() || initialized || **decision == Decision::Run(Effect::Allocate);
     DevClusterStatus {
+        host: old.host.or_else(|| cluster.host().filter(|_| is_on_host).map(str::to_owned)),
         observed_generation: generation,
         conditions: conditions::merge_conditions(&old.conditions, updates, generation, now),
         phase: Some(phase(&summary, initialized).to_owned()),
@@ -141,6 +146,26 @@ fn control_plane_status(scope: &ClusterScope, machine: &DevMachine) -> ControlPl
 /// Returns the status of a cluster that is being deleted.
 pub fn build_deletion(cluster: &DevCluster, message: &str, now: Timestamp) -> DevClusterStatus {
     with_summary(cluster, &ReadySummary::Progressing(Reason::Deleting, message.to_owned()), now)
+}
+
+/// Returns the status of a cluster that had no host.
+pub fn build_placement(cluster: &DevCluster, placement: &Placement, now: Timestamp) -> DevClusterStatus {
+    let Placement { host, message, .. } = placement;
+    let reason = if host.is_some() { Reason::HostSelected } else { Reason::NoHostAvailable };
+    let mut status = match host {
+        // The next reconcile observes a cluster that may be running.
+        Some(_) => cluster.status.clone().unwrap_or_default(),
+        None => with_summary(cluster, &ReadySummary::Progressing(reason, message.clone()), now),
+    };
+    let selected = ConditionUpdate::new(condition::HOST_SELECTED, host.is_some(), reason, message.clone());
+    status.conditions =
+        conditions::update_conditions(&status.conditions, vec![selected], cluster.metadata.generation, now);
+    DevClusterStatus { host: host.clone(), ..status }
+}
+
+/// Returns the status of a cluster that was paused before it got a host.
+pub fn build_paused(cluster: &DevCluster, now: Timestamp) -> DevClusterStatus {
+    with_summary(cluster, &ReadySummary::Degraded(Reason::Paused, "spec.paused is true".to_owned()), now)
 }
 
 /// Returns the status after an error that occurred before the cluster was observed.
