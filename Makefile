@@ -106,7 +106,7 @@ simulator:
 
 .PHONY: simulation-test
 simulation-test: ## Run the simulation's scenarios: crash matrix, upgrade matrix, regressions
-	@cargo test $(IN_SIM) --tests
+	@cargo test $(IN_SIM) --no-fail-fast --tests
 
 .PHONY: mutation-test
 mutation-test: ## Enable known bugs one by one, and check that the simulation finds each

@@ -328,6 +328,8 @@ impl GuestRuntime for SimulatedMachines {
             });
             disk.os.reboot(format!("boot-{number}"));
             disk.os.set_address(address.map(Into::into));
+            // Simulated components do not crash.
+            disk.os.set_output(seedbed_kubeadm::diagnosis::NAME, "");
             guest_info::publish(disk, now);
             let disk = name.clone();
             let running =

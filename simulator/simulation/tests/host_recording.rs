@@ -50,6 +50,18 @@ const KNOWN_DIFFERENCES: &[KnownDifference] = &[
     },
 ];
 
+/// The calls that only a slow machine gets.
+const DIAGNOSIS: &[KnownDifference] = &[
+    KnownDifference {
+        line: r#"agent_command {"execute":"guest-exec","input":false,"what":"/bin/bash"} -> "a process""#,
+        reason: "the operator asks a guest for errors if kubeadm takes long",
+    },
+    KnownDifference {
+        line: r#"agent_command {"execute":"guest-exec-status","what":"/bin/bash"} -> {"errors":false,"exitcode":0,"exited":true,"output":false,"signal":null}"#,
+        reason: "the guest has none",
+    },
+];
+
 /// Creates the sample cluster, deletes it when it is ready, and multiplies the durations in machines by `times`.
 async fn sample(times: u32) {
     let mut settings = Settings::new(VERSION);
@@ -75,7 +87,7 @@ async fn sample(times: u32) {
 fn behavior_does_not_depend_on_durations() {
     let [fast, slow] = [1, 7].map(|times| Behavior::read(&call_log::capture(sample(times))));
     assert!(!fast.is_empty());
-    let differences = fast.differences(&slow, &[]);
+    let differences = fast.differences(&slow, DIAGNOSIS);
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
