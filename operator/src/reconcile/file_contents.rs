@@ -62,13 +62,16 @@ pub async fn read(
     };
     // The first release gave these keys out, and its clusters keep working.
     let has_files = |machine: &DevMachine| {
-        let template = |pool| Template { cluster: &cluster.spec, pool, contents: &contents };
+        let matches = |pool| Template { cluster: &cluster.spec, pool, contents: &contents }.matches(machine);
         match (&machine.spec.pool_ref, pool) {
-            (None, _) => !is_of_pool && template(None).matches(machine),
-            (Some(own), Some(pool)) => {
-                own.name == pool.name_any() && template(Some(&pool.spec)).matches(machine)
-            }
-            (Some(_), None) => false,
+            (Some(own), Some(pool)) if own.name == pool.name_any() => matches(Some(&pool.spec)),
+            _ if is_of_pool => false,
+            (None, _) => matches(None),
+            // A file that was added to a running cluster is only on its workers.
+            (Some(own), _) => ctx.caches.pool(&namespace, &own.name).is_some_and(|own| {
+                Template { cluster: &cluster.spec, pool: Some(&own.spec), contents: &contents }
+                    .matches(machine)
+            }),
         }
     };
     if ctx.caches.machines_of_cluster(cluster).iter().filter(|m| machine::is_bootstrapped(m)).any(has_files) {

@@ -140,28 +140,44 @@ async fn late_replacement_spares_a_control_plane_that_has_initialized_the_cluste
 }
 
 #[tokio::test(start_paused = true)]
-async fn running_cluster_keeps_what_a_new_one_is_refused() {
+async fn running_cluster_keeps_a_key_that_a_new_one_is_refused() {
+    for is_on_control_plane in [true, false] {
+        let env = environment();
+        let _operator = env.start_operator();
+        env.create(json!({"kind": "Secret", "metadata": {"name": "other-ca"}, "data": {"tls.key": "b2xk"}}))
+            .unwrap();
+        let files = json!({"files": [{"path": "/k", "contentFrom": {"name": "other-ca", "key": "tls.key"}}]});
+        env.create(cluster("demo", "local", VERSION)).unwrap();
+        if !is_on_control_plane {
+            until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
+        }
+        env.patch_spec("DevCluster", "demo", &files).unwrap();
+        env.create(pool("demo-workers", "demo", 1)).unwrap();
+        until(&env, "a worker", async |env| is_ready(env, "NodePool", "demo-workers")).await;
+
+        // This is how the cluster would have come from the first release.
+        patch(&env, "Secret", "other-ca", &json!({"type": "cluster.x-k8s.io/secret"}));
+        assert_scales_with_warning(&env, "other-ca").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn running_cluster_keeps_a_patch_that_a_new_one_is_refused() {
     let env = environment();
     let _operator = env.start_operator();
-    env.create(json!({"kind": "Secret", "metadata": {"name": "other-ca"}, "data": {"tls.key": "b2xk"}}))
-        .unwrap();
-    let mut with_file = cluster("demo", "local", VERSION);
-    with_file["spec"]["files"] =
-        json!([{"path": "/k", "contentFrom": {"name": "other-ca", "key": "tls.key"}}]);
-    env.create(with_file).unwrap();
-    env.create(pool("demo-workers", "demo", 1)).unwrap();
-    until(&env, "Ready", async |env| has_node(env, "demo-workers-0") && is_ready(env, "DevCluster", "demo"))
-        .await;
-
-    // This is how the cluster would have come from the first release.
-    patch(&env, "Secret", "other-ca", &json!({"type": "cluster.x-k8s.io/secret"}));
+    create_cluster(&env, 1);
+    until(&env, "Ready", async |env| is_ready(env, "NodePool", "demo-workers")).await;
     let argument = "apiServer: {extraArgs: [{name: etcd-servers, value: 'https://localhost:2379'}]}";
     let kubeadm = json!({"patches": [{"target": "ClusterConfiguration", "patch": argument}]});
     env.patch_spec("DevCluster", "demo", &json!({"kubeadm": kubeadm})).unwrap();
+    assert_scales_with_warning(&env, "etcd-servers").await;
+}
+
+async fn assert_scales_with_warning(env: &Environment, part: &str) {
     env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 2})).unwrap();
-    until(&env, "scaled", async |env| has_node(env, "demo-workers-1") && is_ready(env, "DevCluster", "demo"))
+    until(env, "scaled", async |env| has_node(env, "demo-workers-1") && is_ready(env, "DevCluster", "demo"))
         .await;
-    let (status, reason, message) = condition(&env, "DevCluster", "demo", "SpecValid");
+    let (status, reason, message) = condition(env, "DevCluster", "demo", "SpecValid");
     assert_eq!((status.as_str(), reason.as_str()), ("True", "UnsupportedSetting"));
-    assert!(message.contains("other-ca") && message.contains("etcd-servers"), "{message}");
+    assert!(message.contains(part), "{message}");
 }
