@@ -1,12 +1,17 @@
 //! The operator's memory does not depend on what a child cluster stores.
 
 use seedbed_seed::OPERATOR_UNIT;
+use seedbed_tests::TestContext;
+use seedbed_tests::fixtures::{cluster, with};
 use seedbed_tests::objects::{condition, describe_conditions};
-use seedbed_tests::{TestContext, run_command};
 use serde_json::json;
 
-use super::environment::{CHANGE_TIMEOUT, CLUSTER, child_cluster, print_progress, seed_objects, wait_for};
-use super::workloads::users_kubectl;
+use super::environment::{
+    CHANGE_TIMEOUT, CREATION_TIMEOUT, child_cluster, print_progress, seed_objects, wait_for, wait_until_ready,
+};
+
+/// The objects overload an API server of the usual size, so other cases must not need this cluster.
+const CLUSTER: &str = "large";
 
 /// Restarts the operator, and returns its peak memory in KiB once it has listed the cluster and found an Ingress of this name.
 async fn peak_after_restart(ctx: &TestContext, name: &str) -> u64 {
@@ -29,6 +34,10 @@ async fn peak_after_restart(ctx: &TestContext, name: &str) -> u64 {
 
 /// Compares the peak with 1,000 objects of 200 kB and without them. Half are of a watched kind, and half of a listed one.
 pub async fn large_objects_do_not_count(ctx: TestContext) {
+    let seed = seed_objects(&ctx);
+    let spec = json!({"spec": {"controlPlane": {"machine": {"memory": "6Gi"}}}});
+    seed.create(with(cluster(CLUSTER, "local"), &spec)).await.unwrap();
+    wait_until_ready(&ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
     let before = peak_after_restart(&ctx, "before").await;
     let child = child_cluster(&ctx, CLUSTER).await;
     for number in 0..1000 {
@@ -37,7 +46,7 @@ pub async fn large_objects_do_not_count(ctx: TestContext) {
             _ => ("Service", json!({"type": "ExternalName", "externalName": "example.test"})),
         };
         let annotations = json!({"note": "x".repeat(200_000)});
-        let metadata = json!({"name": format!("large-{number}"), "labels": {"size": "large"}, "annotations": annotations});
+        let metadata = json!({"name": format!("large-{number}"), "annotations": annotations});
         child.create(json!({"kind": kind, "metadata": metadata, "spec": spec})).await.unwrap();
     }
     let after = peak_after_restart(&ctx, "after").await;
@@ -46,19 +55,7 @@ pub async fn large_objects_do_not_count(ctx: TestContext) {
         before >> 10,
         after >> 10
     ));
-    for path in [
-        "/api/v1/namespaces/default/services",
-        "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies",
-    ] {
-        run_command(users_kubectl(&ctx).args([
-            "delete",
-            "--raw",
-            &format!("{path}?labelSelector=size%3Dlarge"),
-        ]))
-        .unwrap();
-    }
-    for name in ["before", "after"] {
-        child.delete("Ingress", name).await;
-    }
+    seed.delete("DevCluster", CLUSTER).await;
+    seed.wait_until_deleted(CHANGE_TIMEOUT, "DevCluster", CLUSTER).await;
     assert!(after < 2 * before, "{after} KiB, {before} KiB before");
 }
