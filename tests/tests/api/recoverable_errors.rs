@@ -76,8 +76,7 @@ async fn no_host_for_the_namespace(ctx: TestContext) {
     let for_namespace =
         |name: &str| json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": name}}});
     for (name, range) in [("placed-a", "10.251.0.0/16"), ("placed-b", "10.252.0.0/16")] {
-        let spec =
-            json!({"reservedMemory": "0", "memoryOvercommitPercent": 1000, "diskOvercommitPercent": 10_000});
+        let spec = json!({"reservedMemory": "1Mi", "memoryOvercommitPercent": 1000, "diskOvercommitPercent": 10_000});
         let change =
             json!({"metadata": {"labels": {"rack": "placed"}}, "spec": with(spec, &for_namespace("other"))});
         objects.create(with(host(name, range), &change)).await.unwrap();
