@@ -83,7 +83,7 @@ async fn dry_run_writes_only_the_status() {
     env.create(dry_run_upgrade("next", "demo", NEXT_VERSION)).unwrap();
     let message = until_succeeded_is(&env, "True", "PreflightPassed").await;
     assert!(
-        message.contains("from v1.35.4 to v1.36.3 has 11 steps") && message.contains("no warnings"),
+        message.contains("from v1.35.4 to v1.36.3 has 10 steps") && message.contains("no warnings"),
         "{message}"
     );
     let status = env.get("ClusterUpgrade", "next").unwrap()["status"].clone();
