@@ -36,8 +36,9 @@ pub(crate) fn drain_violation(
     let node = call.object.strip_prefix("/api/v1/nodes/")?;
     let is_its = |machine: &&Value| path(machine, &["metadata", "name"]) == Some(node);
     let machine = seed.all("DevMachine").find(is_its)?;
-    let began = path(machine, &["metadata", "deletionTimestamp"])?;
-    let began: Timestamp = began.parse().ok()?;
+    let deleted = path(machine, &["metadata", "deletionTimestamp"])?;
+    // A deletion continues the drain of a resize.
+    let began: Timestamp = path(machine, &["status", "drainStartedAt"]).unwrap_or(deleted).parse().ok()?;
     if now.duration_since(began) + ROUNDING >= limit(machine)? {
         return None;
     }
