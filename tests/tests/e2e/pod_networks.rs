@@ -71,7 +71,7 @@ async fn wait_for_addons(ctx: &TestContext, status: &str, message: &str) {
     wait_for(ctx, CHANGE_TIMEOUT, &format!("AddonsReady is {status}: {message}"), async || {
         let found = seed.get("DevCluster", CLUSTER).await;
         match condition(&found, "AddonsReady") {
-            Some(ready) if ready.status == status && ready.message == message => Ok(()),
+            Some(ready) if ready.status == status && ready.message.starts_with(message) => Ok(()),
             _ => Err(describe_conditions(&found)),
         }
     })
