@@ -43,8 +43,8 @@ down: cli ## Delete all clusters and everything that `make up` started (FORCE=1:
 	@$(SEEDBED) --instance $(INSTANCE) down $(if $(call enabled,FORCE),--force)
 
 .PHONY: stop
-stop: cli ## Stop the seed cluster and all machines, and keep their data
-	@$(SEEDBED) --instance $(INSTANCE) stop
+stop: cli ## Shut all machines down, stop the seed cluster, and keep their data (FORCE=1: cut the power)
+	@$(SEEDBED) --instance $(INSTANCE) stop $(if $(call enabled,FORCE),--force)
 
 .PHONY: start
 start: cli ## Start them again, after `make stop` or a reboot
@@ -75,11 +75,11 @@ dist: ## Build the .deb, the tarball and the packed release in target/dist (DIST
 ##@ Test changes
 
 .PHONY: test
-test: ## Run all checks and tests of CI (about 23 minutes)
+test: ## Run all checks and tests of CI (about half an hour)
 	@hack/test
 
 .PHONY: e2e
-e2e: ## Run the slow tests, for hours (SUITES='simulation containers install takeover emulated')
+e2e: ## Run the slow tests, for hours (SUITES='simulation containers commands snapshots team install takeover emulated')
 	@hack/e2e $(SUITES)
 
 .PHONY: e2e-upgrade
@@ -139,6 +139,11 @@ bench-create: ## Compare creating a cluster with doing the same by hand
 .PHONY: bench-upgrade
 bench-upgrade: ## Compare an upgrade and its rollback with doing the same by hand (NEXT=v1.36.3)
 	@hack/bench-upgrade
+
+.PHONY: bench-snapshot
+bench-snapshot: ## Compare a snapshot, a restore, a clone and waking with creating the sample (run it as root)
+	@cargo build --quiet --locked --package seedbed-cli --package seedbed-operator
+	@tests/snapshots --bench
 
 export CLUSTERS WORKERS
 .PHONY: bench-scale

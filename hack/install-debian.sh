@@ -82,6 +82,8 @@ install_on_debian() {
   fi
   is_installed libvirt-daemon-system || new_services+=('libvirt*' 'virt*')
   is_installed docker-registry || new_services+=('docker-registry*')
+  is_installed redis-server || new_services+=('redis-server*')
+  is_installed prometheus || new_services+=('prometheus.service')
 
   quietly "apt-get update" apt update
   # The tools come first, so that libraries from backports do not conflict with the distribution's own.

@@ -1,5 +1,5 @@
 image:
-  # Required, because no image is published. docs/install.md describes how to build one.
+  # Required, because no image is published. `make dist` builds one; see docs/seed-cluster.md.
   repository: ""
   # Default: the chart's appVersion.
   tag: ""
@@ -14,6 +14,10 @@ libvirt:
   tlsSecret: ""
   # Name of a Secret with the keys id (a private key) and known_hosts, for hosts with qemu+ssh:// URIs.
   sshSecret: ""
+
+argocd:
+  # The namespace of an Argo CD in the seed cluster. The operator registers every Ready cluster with it.
+  namespace: ""
 
 log:
   # Log format: text or json.

@@ -1,14 +1,28 @@
 //! Defines commands and flags.
 
+mod clusters;
+mod snapshots;
+mod team;
+
 use std::path::PathBuf;
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand, error::ErrorKind};
 use clap_complete::Shell;
 use seedbed_seed::{LibvirtMode, MachineType};
 
+pub(crate) use self::clusters::{
+    ClusterArgs, ClusterCommand, CreateArgs, LogsArgs, NodeCommand, OutputArgs, PowerCommand, UpgradeArgs,
+    UpgradeCommand,
+};
+pub(crate) use self::snapshots::{CloneArgs, SnapshotCommand, WaitArgs};
+pub(crate) use self::team::{GitOpsCommand, HostCommand, ListFormat, ReleaseCommand, SetupArgs};
+
 /// Create Kubernetes clusters from virtual machines or containers on this machine.
 #[derive(Debug, Parser)]
 #[command(name = "kubectl-seedbed", bin_name = "kubectl seedbed", version, disable_help_subcommand = true)]
+#[command(
+    after_help = "Exit codes: 0 for success, 1 for a failure, 2 for wrong arguments. `run` and `node shell` pass on that of their program."
+)]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) target: Target,
@@ -51,7 +65,18 @@ impl Cli {
     fn flag_without_effect(&self) -> Option<&'static str> {
         let Target { context, namespace, .. } = &self.target;
         match self.command {
-            Command::Approve(_) | Command::Check(_) | Command::Node(_) | Command::Status => None,
+            Command::Snapshot(SnapshotCommand::Export { .. } | SnapshotCommand::Import { .. }) => self
+                .target
+                .names_context()
+                .then_some(if context.is_some() { "--context" } else { "--kubeconfig" }),
+            Command::Snapshot(_)
+            | Command::Approve(_)
+            | Command::Check(_)
+            | Command::Cluster(_)
+            | Command::Node(_)
+            | Command::Upgrade(_)
+            | Command::SupportBundle { .. }
+            | Command::Status => None,
             _ if namespace.is_some() => Some("--namespace"),
             Command::Contexts(_) => None,
             _ if context.is_some() => Some("--context"),
@@ -70,7 +95,15 @@ impl Command {
     pub(crate) fn changes_machine(&self) -> bool {
         matches!(
             self,
-            Self::Up(_) | Self::Start | Self::Stop | Self::Down(_) | Self::Trust(_) | Self::Supervise
+            Self::Up(_)
+                | Self::Host(_)
+                | Self::Release(ReleaseCommand::Add { .. })
+                | Self::Snapshot(SnapshotCommand::Export { .. } | SnapshotCommand::Import { .. })
+                | Self::Start
+                | Self::Stop { .. }
+                | Self::Down(_)
+                | Self::Trust(_)
+                | Self::Supervise
         )
     }
 }
@@ -79,8 +112,12 @@ impl Command {
 pub(crate) enum Command {
     /// Start a seed and create the sample cluster once. Skips steps that are already done.
     Up(UpArgs),
-    /// Stop the instance and cut the power of its machines. All data is kept.
-    Stop,
+    /// Shut the machines down, workers first, and stop the instance. All data is kept.
+    Stop {
+        /// Cut the power of the machines instead.
+        #[arg(long)]
+        force: bool,
+    },
     /// Start the instance and its clusters again, after `stop` or a reboot of this machine.
     ///
     /// If systemd runs this machine, the service `seedbed-NAME` does this at each boot.
@@ -109,7 +146,16 @@ pub(crate) enum Command {
     /// a `DevCluster` changed, the command changes nothing and shows the field of the `DevCluster` to set. That
     /// object can be in a Git repository, from which Argo CD would revert the change.
     Approve(ApproveArgs),
-    /// Halt, kill, suspend or isolate nodes, and bring them back.
+    /// Create, inspect, clone, hibernate and delete clusters.
+    #[command(subcommand)]
+    Cluster(ClusterCommand),
+    /// Plan, start and cancel upgrades.
+    #[command(subcommand)]
+    Upgrade(UpgradeCommand),
+    /// Take snapshots of whole clusters, restore them, and move them to other instances.
+    #[command(subcommand)]
+    Snapshot(SnapshotCommand),
+    /// Open a shell on a node, read its logs, or halt, kill, suspend or isolate it.
     #[command(subcommand)]
     Node(NodeCommand),
     /// Use images that are not in a public registry.
@@ -118,14 +164,35 @@ pub(crate) enum Command {
     /// Provide the images of add-ons to nodes that cannot pull them.
     #[command(subcommand)]
     Addon(AddonCommand),
+    /// Keep clusters and their applications in Git, for Argo CD.
+    #[command(subcommand)]
+    Gitops(GitOpsCommand),
+    /// Make this machine a host of a seed cluster that runs elsewhere.
+    #[command(subcommand)]
+    Host(HostCommand),
+    /// Provide versions of Kubernetes to an instance, or to a seed cluster that runs elsewhere.
+    #[command(subcommand)]
+    Release(ReleaseCommand),
     /// Trust the certificates of the clusters' ingresses, so that browsers open their sites.
     Trust(TrustArgs),
+    /// Collect states and logs in one file, without Secrets, for somebody who helps you.
+    SupportBundle {
+        /// The cluster whose nodes and pods are read. Default: all.
+        #[arg(value_name = "CLUSTER")]
+        cluster: Option<String>,
+        /// The file, which must not exist. Default: seedbed-support-TIME.tar.
+        #[arg(long)]
+        file: Option<PathBuf>,
+    },
     /// Run the instance's supervisor. `up` starts it.
     #[command(hide = true)]
     Supervise,
     /// Make the names of clusters resolve on this machine. The supervisor starts it.
     #[command(hide = true)]
     PublishNames,
+    /// Publish the ports of clusters on this machine. The supervisor starts it.
+    #[command(hide = true)]
+    PublishPorts,
     /// Let machines read the instance's registry. The supervisor starts it.
     #[command(hide = true)]
     ServeRegistry,
@@ -157,32 +224,6 @@ pub(crate) struct ContextsArgs {
     /// Remove all contexts of this seed cluster instead.
     #[arg(long)]
     pub(crate) remove: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
-pub(crate) enum NodeCommand {
-    /// Shut a node down. It stays off until you start it.
-    Halt(NodeArgs),
-    /// Start a halted node, or resume a suspended one.
-    Start(NodeArgs),
-    /// Cut the power of a node. The operator starts it again.
-    Kill(NodeArgs),
-    /// Shut a node down and start it again.
-    Reboot(NodeArgs),
-    /// Suspend a node. It keeps its memory.
-    Suspend(NodeArgs),
-    /// Resume a suspended node, or start a halted one.
-    Resume(NodeArgs),
-    /// Disconnect a node from its network. It keeps running.
-    Isolate(NodeArgs),
-    /// Connect an isolated node again.
-    Rejoin(NodeArgs),
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Args)]
-pub(crate) struct NodeArgs {
-    /// Name of the node, which is also the name of its `DevMachine`.
-    pub(crate) name: String,
 }
 
 #[derive(Debug, Subcommand)]
@@ -264,6 +305,19 @@ pub(crate) struct UpArgs {
     /// uses systemd-resolved.
     #[arg(long, env = "SEEDBED_HOSTS_FILE", value_name = "FILE")]
     pub(crate) hosts_file: Option<String>,
+    /// Run Argo CD, which takes the clusters from this Git repository; see `gitops init`. No sample cluster is created. Default: the
+    /// repository that the instance follows.
+    #[arg(long, value_name = "DIR_OR_URL", num_args = 0..=1, default_missing_value = ".", conflicts_with = "no_operator")]
+    pub(crate) gitops: Option<String>,
+    /// Remove Argo CD. The clusters stay.
+    #[arg(long, conflicts_with = "gitops")]
+    pub(crate) no_gitops: bool,
+    /// Run Prometheus with Seedbed's alerts, and Grafana with its dashboards. Default: if the instance has them.
+    #[arg(long)]
+    pub(crate) monitoring: bool,
+    /// Stop them.
+    #[arg(long, conflicts_with = "monitoring")]
+    pub(crate) no_monitoring: bool,
     /// Print every step and every change of a condition.
     #[arg(long)]
     pub(crate) verbose: bool,
@@ -281,6 +335,7 @@ pub(crate) struct ApproveArgs {
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
     /// Name of the `DevCluster`. Default: all clusters.
+    #[arg(value_name = "CLUSTER")]
     pub(crate) name: Option<String>,
 }
 

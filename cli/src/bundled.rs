@@ -29,6 +29,15 @@ const FILES: [(&str, &[u8]); 2] = [
 pub(crate) const SAMPLE_PATH: &str = "config/samples/devcluster.yaml";
 pub(crate) const SAMPLE: &str = include_str!("../../config/samples/devcluster.yaml");
 
+pub(crate) const RUNBOOK: &str = include_str!("../../docs/runbook.md");
+
+/// Returns the files in a directory, with their paths in it.
+pub(crate) fn files_below(dir: &str) -> impl Iterator<Item = (PathBuf, &'static [u8])> {
+    files()
+        .into_iter()
+        .filter_map(move |(path, content)| Some((path.strip_prefix(dir).ok()?.to_owned(), content)))
+}
+
 /// Returns the Kubernetes version that `up` provides by default.
 pub(crate) fn default_version() -> &'static str {
     let mut lines = include_str!("../../images/versions.env").lines();

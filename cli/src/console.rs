@@ -9,7 +9,7 @@ use std::{
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 use seedbed_seed::{Outcome, ProgressReporter};
 
-use crate::error::Error;
+use crate::{error::Error, output::Format};
 
 /// The environment variable with the start time in Unix seconds. Scripts use it to print the same elapsed
 /// time.
@@ -21,13 +21,25 @@ pub(crate) struct Console {
     started: u64,
     /// Whether activities are printed like results.
     verbose: bool,
+    /// Whether standard output is reserved for a result.
+    uses_standard_error: bool,
     last_line: ProgressBar,
 }
 
 impl Console {
     pub(crate) fn new(verbose: bool) -> Self {
         let inherited = env::var(START_TIME_VARIABLE).ok().and_then(|text| text.parse().ok());
-        Self { started: inherited.unwrap_or_else(now), verbose, last_line: ProgressBar::hidden() }
+        Self {
+            started: inherited.unwrap_or_else(now),
+            verbose,
+            uses_standard_error: false,
+            last_line: ProgressBar::hidden(),
+        }
+    }
+
+    /// Returns a console that prints everything to standard error.
+    pub(crate) fn on_standard_error(&self) -> Self {
+        Self { uses_standard_error: true, ..self.clone() }
     }
 
     /// Returns the time at which the command started, in Unix seconds.
@@ -42,7 +54,7 @@ impl Console {
         let since = move |_: &ProgressState, out: &mut dyn std::fmt::Write| {
             let _ = write!(out, "{}", now().saturating_sub(started));
         };
-        if !self.verbose {
+        if !self.verbose && !self.uses_standard_error {
             self.last_line.set_style(style.with_key("since", since));
             self.last_line.set_draw_target(ProgressDrawTarget::stdout());
             self.last_line.enable_steady_tick(Duration::from_millis(200));
@@ -82,7 +94,22 @@ impl Console {
 
     /// Prints a line. Ignores errors, so that the command continues if nobody reads its output.
     pub(crate) fn print(&self, text: &str) {
+        if self.uses_standard_error {
+            return self.print_error(text);
+        }
         let _ = self.last_line.suspend(|| writeln!(io::stdout(), "{text}"));
+    }
+
+    pub(crate) fn print_objects(
+        &self,
+        format: Format,
+        objects: &[impl serde::Serialize],
+    ) -> Result<(), Error> {
+        let text = format.render(objects.iter().map(|object| serde_json::json!(object)).collect())?;
+        if !text.is_empty() {
+            self.print(&text);
+        }
+        Ok(())
     }
 
     pub(crate) fn print_error(&self, text: &str) {

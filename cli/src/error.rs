@@ -38,6 +38,8 @@ pub(crate) enum Error {
         "node {node} does not have the loaded images: {message}\nThe operator keeps trying; status.images of its DevMachine shows the result"
     )]
     Images { node: String, message: String },
+    #[error("{object}: {message}")]
+    Unfinished { object: String, message: String },
     #[error("ClusterUpgrade {upgrade} was not approved: {reason}")]
     NotApproved { upgrade: String, reason: String },
     #[error("found no node {node}, expected {expected}")]
@@ -46,8 +48,10 @@ pub(crate) enum Error {
         "node {node} is {state}: start it first with `kubectl seedbed node start {name} --namespace {namespace}`"
     )]
     NodeIsDown { node: String, name: String, namespace: String, state: String },
-    #[error("the cluster was not ready within {minutes} min:\n{last}\nRun the same command again to continue waiting, or see the operator's log {}", log.display())]
-    NotReady { minutes: u64, last: String, log: PathBuf },
+    #[error("{object} exists already: choose another name, or delete it first")]
+    Exists { object: String },
+    #[error("the cluster was not ready within {minutes} min:\n{last}\nThe operator keeps trying; see {more}")]
+    NotReady { minutes: u64, last: String, more: String },
 }
 
 impl Error {

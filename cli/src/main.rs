@@ -1,15 +1,21 @@
 //! The kubectl plugin `kubectl seedbed`: runs embedded seeds on this machine, and works with the clusters of any seed cluster.
 
 mod args;
+mod blueprint;
 mod bundled;
 mod commands;
 mod console;
 mod error;
 mod objects;
+mod output;
 mod privileges;
+mod redaction;
+mod releases;
 mod script;
 mod seed_cluster;
+mod translate;
 mod user_kubeconfig;
+mod waiting;
 
 use std::process::ExitCode;
 

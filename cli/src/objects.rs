@@ -1,7 +1,12 @@
 //! What all of Seedbed's kinds have in common: a name and conditions.
 
 use kube::{Resource, ResourceExt as _};
-use seedbed_crds::{ClusterUpgrade, Condition, DevCluster, DevMachine, KubernetesRelease, NodePool};
+use seedbed_crds::{
+    ClusterRestore, ClusterSnapshot, ClusterUpgrade, Condition, DevCluster, DevMachine, KubernetesRelease,
+    NodePool,
+};
+
+use crate::error::Error;
 
 /// Identifies an object of the seed cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,7 +89,19 @@ macro_rules! has_state {
     )+};
 }
 
-has_state!(ClusterUpgrade, DevCluster, DevMachine, KubernetesRelease, NodePool);
+has_state!(
+    ClusterRestore,
+    ClusterSnapshot,
+    ClusterUpgrade,
+    DevCluster,
+    DevMachine,
+    KubernetesRelease,
+    NodePool
+);
+
+pub(crate) fn to_yaml(object: &serde_json::Value) -> Result<String, Error> {
+    serde_saphyr::to_string(object).map_err(|error| Error::api("write YAML", &error))
+}
 
 /// Returns an object with one condition, for tests.
 #[cfg(test)]

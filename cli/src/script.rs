@@ -40,6 +40,19 @@ pub(crate) fn run_recipe(
     Script::start(&name, &mut command, console)?.finish_with_path()
 }
 
+/// Runs `hack/install` below `root`, which installs missing programs or names them.
+pub(crate) fn install(root: &Path, options: &[&str], console: &Console) -> Result<(), Error> {
+    console.activity("install", "looking for missing programs");
+    let mut command = Command::new(root.join("hack/install"));
+    let output = Script::start("the installation of packages", command.args(options), console)?.finish()?;
+    for line in output.lines().map(|line| line.trim_start_matches("install: ")) {
+        if line != "everything is there" {
+            console.print_step("install", line);
+        }
+    }
+    Ok(())
+}
+
 impl Script {
     pub(crate) fn start(name: &str, command: &mut Command, console: &Console) -> Result<Self, Error> {
         command.env(START_TIME_VARIABLE, console.started().to_string());

@@ -6,19 +6,24 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use hyper_util::client::proxy::matcher::Matcher;
 use k8s_openapi::{NamespaceResourceScope, api::core::v1::Secret};
 use kube::{
-    Api, Client, Config, Resource,
-    api::ListParams,
-    config::{Cluster, KubeConfigOptions, Kubeconfig},
+    Api, Client, Config, Resource, ResourceExt as _,
+    api::{ApiResource, DynamicObject, ListParams, PostParams},
+    config::{Cluster, KubeConfigOptions, Kubeconfig, NamedContext},
 };
-use seedbed_crds::DevCluster;
+use seedbed_crds::{DevCluster, NodePool};
 use seedbed_planner::ipam;
 use seedbed_seed::{
     DEFAULT_NAME, Instance, SYSTEM_NAMESPACE,
     kubeconfig::{self, ClusterAccess},
 };
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
-use crate::{args::Target, error::Error, objects::Key};
+use crate::{
+    args::Target,
+    error::Error,
+    objects::{Key, to_yaml},
+};
 
 /// A halted cluster does not refuse connections: nothing answers at its address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -85,6 +90,11 @@ impl SeedCluster {
         Self { namespace: None, ..self.clone() }
     }
 
+    /// Returns a client that lists only the namespace in which it finds named objects.
+    pub(crate) fn in_own_namespace(&self) -> Self {
+        Self { namespace: Some(self.namespace().to_owned()), ..self.clone() }
+    }
+
     pub(crate) fn namespace(&self) -> &str {
         self.namespace.as_deref().unwrap_or(self.client.default_namespace())
     }
@@ -104,6 +114,56 @@ impl SeedCluster {
     {
         let list = self.list_api().list(&ListParams::default()).await;
         Ok(list.map_err(self.failed(format!("list {}", K::plural(&()))))?.items)
+    }
+
+    /// Returns the object of this name. If there is none, the error lists the others.
+    pub(crate) async fn get<K>(&self, name: &str) -> Result<K, Error>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
+    {
+        let kind = K::kind(&());
+        if let Some(found) =
+            self.api().get_opt(name).await.map_err(self.failed(format!("read {kind} {name}")))?
+        {
+            return Ok(found);
+        }
+        let all: Vec<_> = self
+            .in_all_namespaces()
+            .list::<K>()
+            .await?
+            .iter()
+            .map(|found| Key::of(found).qualified())
+            .collect();
+        let expected = if all.is_empty() {
+            "one, but the seed has none".to_owned()
+        } else {
+            format!("one of {}", all.join(", "))
+        };
+        Err(Error::unexpected(kind, format!("no {}/{name}", self.namespace()), expected))
+    }
+
+    /// Creates a `DevCluster` or a `NodePool` as `kubectl apply` does, so that the user's next one can remove fields.
+    pub(crate) async fn create_as_applied(&self, manifest: &Value, dry_run: bool) -> Result<(), Error> {
+        let mut object: DynamicObject =
+            serde_json::from_value(manifest.clone()).map_err(|error| Error::api("read an object", &error))?;
+        object
+            .annotations_mut()
+            .insert("kubectl.kubernetes.io/last-applied-configuration".to_owned(), manifest.to_string());
+        let kind = if manifest["kind"] == "NodePool" {
+            ApiResource::erase::<NodePool>(&())
+        } else {
+            ApiResource::erase::<DevCluster>(&())
+        };
+        let namespace = object.namespace().unwrap_or_else(|| self.namespace().to_owned());
+        let name = format!("{} {namespace}/{}", kind.kind, object.name_any());
+        let params = PostParams { dry_run, field_manager: Some("kubectl-client-side-apply".to_owned()) };
+        match Api::namespaced_with(self.client.clone(), &namespace, &kind).create(&params, &object).await {
+            Err(kube::Error::Api(status)) if status.code == 409 => Err(Error::Exists { object: name }),
+            Err(error @ kube::Error::Api(_)) if matches!(&error, kube::Error::Api(status) if status.code == 422) => {
+                Err(Error::api(format!("create {name}"), &error))
+            }
+            result => result.map(drop).map_err(self.failed(format!("create {name}"))),
+        }
     }
 
     /// Returns a function that explains an error of a request, for `map_err`.
@@ -145,6 +205,18 @@ impl SeedCluster {
             use_address(&mut access, cluster);
         }
         Ok(Some(access))
+    }
+
+    /// Returns a kubeconfig with only the child cluster, or `None` if it has no credentials yet.
+    pub(crate) async fn kubeconfig(&self, cluster: &DevCluster) -> Result<Option<String>, Error> {
+        let Some(ClusterAccess { context: name, cluster, user }) = self.access(cluster).await? else {
+            return Ok(None);
+        };
+        to_yaml(&json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": name, "clusters": [{"name": name, "cluster": cluster}],
+            "users": [{"name": name, "user": user}], "contexts": [{"name": name, "context": {"cluster": name, "user": name}}],
+        }))
+        .map(Some)
     }
 
     /// Returns a client of a child cluster, or `None` if it has no credentials yet.
@@ -194,13 +266,38 @@ async fn config_of_context(target: &Target) -> Result<Config, Error> {
         target.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from).map_err(failed)?;
     let proxies: Vec<String> =
         kubeconfig.clusters.iter().filter_map(|named| named.cluster.as_ref()?.proxy_url.clone()).collect();
-    let options = KubeConfigOptions { context: target.context.clone(), ..KubeConfigOptions::default() };
+    let options = KubeConfigOptions {
+        context: target.context.clone().or_else(|| seed_of_current_context(&kubeconfig)),
+        ..KubeConfigOptions::default()
+    };
     let mut config = Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(failed)?;
     // kube compares NO_PROXY with the proxy's address instead of the server's.
     if !config.proxy_url.as_ref().is_some_and(|url| proxies.iter().any(|proxy| url == proxy.as_str())) {
         config.proxy_url = config.proxy_url.take().filter(|_| proxy_of(&config).is_some());
     }
     Ok(config)
+}
+
+/// Returns a context of the seed cluster if the current one is that of its child, as it is after `cluster create`.
+fn seed_of_current_context(kubeconfig: &Kubeconfig) -> Option<String> {
+    let cluster_of = |named: &NamedContext| Some(named.context.as_ref()?.cluster.clone());
+    let current = cluster_of(
+        kubeconfig.contexts.iter().find(|named| Some(&named.name) == kubeconfig.current_context.as_ref())?,
+    )?;
+    let (_, seed) = current.rsplit_once("@seedbed/")?;
+    let is_seed = |name: String| {
+        let server = kubeconfig
+            .clusters
+            .iter()
+            .find(|named| named.name == name)
+            .and_then(|named| named.cluster.as_ref()?.server.as_ref());
+        server
+            .and_then(|url| url.parse::<http::Uri>().ok())
+            .is_some_and(|url| url.authority().is_some_and(|found| found == seed))
+    };
+    let mut contexts = kubeconfig.contexts.iter().filter(|named| cluster_of(named).is_some_and(is_seed));
+    // Of several users or namespaces, none is the obvious one.
+    contexts.next().filter(|_| contexts.next().is_none()).map(|named| named.name.clone())
 }
 
 /// Returns the proxy of the environment, unless `NO_PROXY` has the server.

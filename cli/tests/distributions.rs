@@ -8,7 +8,7 @@ use tempfile::TempDir;
 /// What every desktop has.
 const BASE: &str = "curl tar zstd flock nsenter setpriv unshare ip mke2fs debugfs xz find";
 /// What all machine types need besides, without libvirt's daemons.
-const TOOLS: &str = "jq qemu-img dnsmasq iptables nft slirp4netns skopeo debootstrap virsh=10.0.0";
+const TOOLS: &str = "jq qemu-img dnsmasq iptables nft slirp4netns skopeo debootstrap mkfs.xfs virsh=10.0.0";
 
 struct Host(TempDir);
 
@@ -64,16 +64,16 @@ fn one_command_installs_what_is_missing() {
         (
             "ubuntu",
             "sudo apt-get install --no-remove jq libvirt-clients libvirt-daemon-system qemu-utils dnsmasq-base iptables nftables \
-             slirp4netns skopeo libvirt-daemon-driver-lxc mmdebstrap",
+             slirp4netns skopeo libvirt-daemon-driver-lxc xfsprogs mmdebstrap",
         ),
         (
             "fedora",
             "sudo dnf install jq libvirt-client libvirt-daemon-driver-network libvirt-daemon-driver-storage-core qemu-img dnsmasq \
-             iptables-nft nftables slirp4netns skopeo libvirt-daemon-driver-lxc debootstrap",
+             iptables-nft nftables slirp4netns skopeo libvirt-daemon-driver-lxc xfsprogs debootstrap",
         ),
         (
             "arch",
-            "sudo pacman -S --needed jq libvirt qemu-img dnsmasq iptables nftables slirp4netns skopeo debootstrap",
+            "sudo pacman -S --needed jq libvirt qemu-img dnsmasq iptables nftables slirp4netns skopeo xfsprogs debootstrap",
         ),
     ] {
         assert_eq!(Host::new(distribution).check("container"), (1, command.to_owned()));

@@ -22,11 +22,13 @@ const TEXTS: [&str; 11] = [
 ];
 
 /// Parts of commands that read or change objects of the seed cluster.
-const SEEDBED_OBJECTS: [&str; 14] = [
+const SEEDBED_OBJECTS: [&str; 16] = [
     "devcluster",
     "nodepool",
     "devmachine",
     "clusterupgrade",
+    "clustersnapshot",
+    "clusterrestore",
     "hypervisorhost",
     "kubernetesrelease",
     "get cu",

@@ -1,8 +1,8 @@
--- Argo CD health of DevCluster, NodePool, ClusterUpgrade, DevMachine, HypervisorHost and KubernetesRelease:
+-- Argo CD health of Seedbed's kinds:
 --   Progressing  the status is missing or belongs to an older generation, or the operator works on the object
---   Healthy      the condition Ready (of a ClusterUpgrade: Succeeded) is True, or the ClusterUpgrade was cancelled
---   Suspended    a user chose this state, and only a user ends it: the cluster is paused, a machine is halted, suspended or isolated, the
---                upgrade waits for its approval, or the upgrade of the cluster was cancelled
+--   Healthy      the condition Ready (of an upgrade or a restore: Succeeded) is True, or the ClusterUpgrade was cancelled
+--   Suspended    a user chose this state, and only a user ends it: the cluster is paused or hibernated, a machine is halted, suspended or
+--                isolated, the upgrade waits for its approval, or the upgrade of the cluster was cancelled or undone by a restore
 --   Degraded     the condition Stalled is True (as in kstatus), or the object is no longer Ready, or its state is unknown, or an add-on
 --                has failed
 -- health_test.lua tests each state.
@@ -28,7 +28,7 @@ end
 local cause = ready
 if is_true(ready) and is_true(found.VersionDrift) then
   -- A healthy cluster that does not run spec.version.
-  cause = found.VersionDrift
+  cause = found.UpgradeApproved or found.VersionDrift
 end
 -- Ready does not wait for add-ons, but they are part of the spec.
 local addon_health = {AddonFailed = "Degraded", AddonNotReady = "Degraded", InstallingAddons = "Progressing"}
@@ -40,8 +40,8 @@ if cause.message ~= nil and cause.message ~= "" then
 else
   hs.message = cause.reason
 end
-local reasons = {Paused = true, Halted = true, Suspended = true, Isolated = true, WaitingForApproval = true, UpgradeCancelled = true}
-local suspended = reasons[cause.reason] == true
+local reasons = {Paused = true, Hibernated = true, Halted = true, Suspended = true, Isolated = true, WaitingForApproval = true, UpgradeCancelled = true}
+local suspended = reasons[cause.reason] == true or cause == found.VersionDrift and cause.reason == "Restored"
 if cause.reason == "PreflightFailed" then
   -- The upgrade starts when the cluster is no longer paused, unless there are other errors.
   suspended = true
@@ -57,6 +57,9 @@ elseif addon_health[cause.reason] ~= nil then
   hs.status = addon_health[cause.reason]
 elseif is_true(found.Stalled) then
   hs.status = "Degraded"
+elseif ready.reason == "ChildClusterUnreachable" and is_true(found.VersionDrift) and found.VersionDrift.reason == "UpgradeInProgress" then
+  -- An upgrade restarts the API server.
+  hs.status = "Progressing"
 elseif ready.status == "Unknown" and ready.reason ~= "NotObserved" then
   hs.status = "Degraded"
 elseif is_true(found.Reconciling) then

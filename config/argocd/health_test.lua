@@ -2,7 +2,7 @@
 
 -- Returns an object with the conditions of its state, which are named like the operator's ReadySummary.
 local function object(kind, state, reason)
-  local summary = kind == "ClusterUpgrade" and "Succeeded" or "Ready"
+  local summary = (kind == "ClusterUpgrade" or kind == "ClusterRestore") and "Succeeded" or "Ready"
   local status = ({Ready = "True", Unknown = "Unknown"})[state] or "False"
   local function condition(type, is_true)
     return {type = type, status = is_true and "True" or "False", reason = is_true and reason or "AsExpected", message = ""}
@@ -21,7 +21,8 @@ local function object(kind, state, reason)
 end
 
 -- Returns a cluster that is Ready and does not run spec.version.
-local function drifting(type, reason)
+local unapproved = {type = "UpgradeApproved", status = "False", reason = "WaitingForApproval", message = ""}
+local function drifting(type, reason, another)
   local cluster = object("DevCluster", "Ready", "AsExpected")
   for _, condition in ipairs(cluster.status.conditions) do
     if condition.type == type then
@@ -29,6 +30,7 @@ local function drifting(type, reason)
     end
   end
   table.insert(cluster.status.conditions, {type = "VersionDrift", status = "True", reason = reason, message = ""})
+  table.insert(cluster.status.conditions, another)
   return cluster
 end
 
@@ -53,6 +55,9 @@ end
 local outdated = object("DevCluster", "Ready", "AsExpected")
 outdated.metadata.generation = 3
 
+local restarting = object("DevCluster", "Unknown", "ChildClusterUnreachable")
+table.insert(restarting.status.conditions, {type = "VersionDrift", status = "True", reason = "UpgradeInProgress", message = ""})
+
 local cases = {
   {"object without a status", {metadata = {generation = 1}}, "Progressing"},
   {"new object", object("DevCluster", "Unknown", "NotObserved"), "Progressing"},
@@ -68,7 +73,12 @@ local cases = {
   {"cluster with add-ons", with_addons("AddonsInstalled"), "Healthy"},
   {"cluster with a failed add-on", with_addons("AddonFailed"), "Degraded"},
   {"cluster with an add-on that is no longer Ready", with_addons("AddonNotReady"), "Degraded"},
+  {"hibernated cluster", object("DevCluster", "Degraded", "Hibernated"), "Suspended"},
+  {"waking cluster", object("DevCluster", "Progressing", "Waking"), "Progressing"},
   {"cluster during its upgrade", drifting("Reconciling", "UpgradeInProgress"), "Progressing"},
+  {"cluster whose upgrade restarts the API server", restarting, "Progressing"},
+  {"cluster that was restored to an older version", drifting("Stalled", "Restored"), "Suspended"},
+  {"cluster that waits for approval", drifting("Reconciling", "UpgradeInProgress", unapproved), "Suspended"},
   {"cluster after a failed upgrade", drifting("Stalled", "UpgradeFailed"), "Degraded"},
   {"cluster without an upgrade path", drifting("Stalled", "NoUpgradePath"), "Degraded"},
   {"cluster after a cancelled upgrade", drifting("Stalled", "UpgradeCancelled"), "Suspended"},
@@ -99,6 +109,11 @@ local cases = {
   {"cancelled upgrade", object("ClusterUpgrade", "Degraded", "Cancelled"), "Healthy"},
   {"failed upgrade", object("ClusterUpgrade", "Stalled", "RolledBack"), "Degraded"},
 
+  {"snapshot", object("ClusterSnapshot", "Ready", "AsExpected"), "Healthy"},
+  {"snapshot without its volume", object("ClusterSnapshot", "Stalled", "SnapshotUnusable"), "Degraded"},
+  {"running restore", object("ClusterRestore", "Progressing", "Restoring"), "Progressing"},
+  {"complete restore", object("ClusterRestore", "Ready", "Restored"), "Healthy"},
+
   {"host", object("HypervisorHost", "Ready", "AsExpected"), "Healthy"},
   {"unreachable host", object("HypervisorHost", "Unknown", "HostUnreachable"), "Degraded"},
   {"host without a storage pool", object("HypervisorHost", "Stalled", "StoragePoolUnusable"), "Degraded"},
@@ -108,13 +123,20 @@ local cases = {
   {"release with a wrong digest", object("KubernetesRelease", "Stalled", "ReleaseInvalid"), "Degraded"},
 }
 
-local health = assert(loadfile("config/argocd/health.lua"))
+-- Returns the status that health.lua reports. Argo CD passes the object in a variable, and loads no library for strings.
+local function status_of(resource)
+  local health = assert(loadfile("config/argocd/health.lua", "t", {obj = resource, ipairs = ipairs, pairs = pairs, table = table}))
+  local strings = getmetatable("")
+  strings.__index = nil
+  local result = health()
+  strings.__index = string
+  return result.status
+end
+
 local failed = 0
 for _, case in ipairs(cases) do
   local name, expected = case[1], case[3]
-  -- Argo CD passes the object in this variable.
-  obj = case[2]
-  local found = health().status
+  local found = status_of(case[2])
   if found ~= expected then
     failed = failed + 1
     print(string.format("%s: found %s, expected %s", name, found, expected))

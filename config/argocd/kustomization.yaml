@@ -9,6 +9,8 @@ configMapGenerator:
       - resource.customizations.health.seedbed.dev_DevCluster=health.lua
       - resource.customizations.health.seedbed.dev_NodePool=health.lua
       - resource.customizations.health.seedbed.dev_ClusterUpgrade=health.lua
+      - resource.customizations.health.seedbed.dev_ClusterSnapshot=health.lua
+      - resource.customizations.health.seedbed.dev_ClusterRestore=health.lua
       - resource.customizations.health.seedbed.dev_DevMachine=health.lua
       - resource.customizations.health.seedbed.dev_HypervisorHost=health.lua
       - resource.customizations.health.seedbed.dev_KubernetesRelease=health.lua

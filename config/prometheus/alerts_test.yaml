@@ -1,4 +1,4 @@
-# Tests alerts.yaml and the Grafana dashboard with promtool. `hack/test` writes the alerts to rules.yaml, and each query of the dashboard as a
+# Tests alerts.yaml and the Grafana dashboards with promtool. `hack/test` writes the alerts to rules.yaml, and each query of the dashboards as a
 # recording rule to panels.json. Each cluster has the series that matter for its case. The end lists what they lead to after an hour.
 rule_files: [rules.yaml, panels.json]
 evaluation_interval: 1m
@@ -28,6 +28,14 @@ tests:
       - {series: 'seedbed_nodepool_status_replicas_ready{namespace="a", name="paused-workers", cluster="paused"}', values: 2x60}
       - {series: 'seedbed_clusterupgrade_status_condition{namespace="a", name="paused-next", cluster="paused", type="Stalled", status="True", reason="PreflightFailed"}', values: 1x60}
 
+      # The same, but hibernated.
+      - {series: 'seedbed_devcluster_status_condition{namespace="a", name="asleep", type="ControlPlaneInitialized", status="True", reason="Initialized"}', values: 1x60}
+      - {series: 'seedbed_devcluster_status_condition{namespace="a", name="asleep", type="Ready", status="True", reason="Hibernated"}', values: 0x60}
+      - {series: 'seedbed_devcluster_status_condition{namespace="a", name="asleep", type="ControlPlaneReady", status="False", reason="Hibernated"}', values: 1x60}
+      - {series: 'seedbed_nodepool_spec_replicas{namespace="a", name="asleep-workers", cluster="asleep"}', values: 3x60}
+      - {series: 'seedbed_nodepool_status_replicas_ready{namespace="a", name="asleep-workers", cluster="asleep"}', values: 0x60}
+      - {series: 'seedbed_clusterupgrade_status_condition{namespace="a", name="asleep-next", cluster="asleep", type="Stalled", status="True", reason="PreflightFailed"}', values: 1x60}
+
       # A user halted a worker.
       - {series: 'seedbed_devcluster_status_condition{namespace="a", name="rehearsal", type="ControlPlaneInitialized", status="True", reason="Initialized"}', values: 1x60}
       - {series: 'seedbed_devcluster_status_condition{namespace="a", name="rehearsal", type="Ready", status="True", reason="Halted"}', values: 0x60}
@@ -54,8 +62,33 @@ tests:
       - {series: 'seedbed_devcluster_status_condition{namespace="a", name="cancelled", type="Stalled", status="True", reason="UpgradeCancelled"}', values: 1x60}
       - {series: 'seedbed_clusterupgrade_status_condition{namespace="a", name="cancelled-next", cluster="cancelled", type="Stalled", status="True", reason="AsExpected"}', values: 0x60}
       - {series: 'seedbed_clusterupgrade_status_phase{namespace="a", name="cancelled-next", cluster="cancelled", from="v1.35.4", to="v1.36.3", phase="Cancelled"}', values: 1x60}
+
+      # What the targets of child clusters report.
+      - {series: 'seedbed_node_condition{namespace="a", cluster="broken", machine="broken-0", condition="Ready"}', values: 0x60}
+      - {series: 'seedbed_node_condition{namespace="a", cluster="rehearsal", machine="rehearsal-0", condition="Ready"}', values: 0x60}
+      - {series: 'seedbed_node_condition{namespace="a", cluster="healthy", machine="healthy-0", condition="Ready"}', values: 1x60}
+      - {series: 'seedbed_node_condition{namespace="a", cluster="healthy", machine="healthy-0", condition="DiskPressure"}', values: 0x60}
+      - {series: 'seedbed_node_condition{namespace="a", cluster="full", machine="full-0", condition="DiskPressure"}', values: 1x60}
+      - {series: 'seedbed_etcd_size_bytes{namespace="a", cluster="full"}', values: 90x60}
+      - {series: 'seedbed_etcd_quota_bytes{namespace="a", cluster="full"}', values: 100x60}
+      - {series: 'seedbed_etcd_size_bytes{namespace="a", cluster="healthy"}', values: 10x60}
+      - {series: 'seedbed_etcd_quota_bytes{namespace="a", cluster="healthy"}', values: 100x60}
+      - {series: 'seedbed_apiserver_requests_total{namespace="a", cluster="full", code="2xx"}', values: 0+90x60}
+      - {series: 'seedbed_apiserver_requests_total{namespace="a", cluster="full", code="5xx"}', values: 0+10x60}
+      - {series: 'seedbed_apiserver_requests_total{namespace="a", cluster="healthy", code="2xx"}', values: 0+99x60}
+      - {series: 'seedbed_apiserver_requests_total{namespace="a", cluster="healthy", code="5xx"}', values: 0+1x60}
+      - {series: 'seedbed_certificate_expiry_timestamp_seconds{namespace="a", cluster="old", certificate="apiserver"}', values: 86400x60}
+      - {series: 'seedbed_certificate_expiry_timestamp_seconds{namespace="a", cluster="healthy", certificate="apiserver"}', values: 8640000x60}
     promql_expr_test:
-      - expr: count by (alertname, namespace, name) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing", name=""})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="SeedbedNodeNotReady", cluster="broken"}', value: 1}
+          - {labels: '{alertname="SeedbedNodePressure", cluster="full"}', value: 1}
+          - {labels: '{alertname="SeedbedEtcdAlmostFull", cluster="full"}', value: 1}
+          - {labels: '{alertname="SeedbedApiServerErrors", cluster="full"}', value: 1}
+          - {labels: '{alertname="SeedbedCertificateExpires", cluster="old"}', value: 1}
+      - expr: count by (alertname, namespace, name) (ALERTS{alertstate="firing", name!=""})
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="SeedbedClusterNotReady", namespace="a", name="broken"}', value: 1}
@@ -66,7 +99,7 @@ tests:
           - {labels: '{alertname="SeedbedClusterStalled", namespace="a", name="failed"}', value: 1}
           - {labels: '{alertname="SeedbedUpgradeRolledBack", namespace="a", name="failed-next"}', value: 1}
       # The panel "Clusters: conditions that need attention".
-      - expr: count by (name, type) (panel:5A)
+      - expr: count by (name, type) (seedbed:5A)
         eval_time: 1h
         exp_samples:
           - {labels: '{name="broken", type="ControlPlaneReady"}', value: 1}

@@ -8,6 +8,7 @@ spec:
     uri: qemu+tls://rack-1.example.com/system
     domainType: kvm
     storagePool: seedbed
+    routed: {interface: eth0}
   nodeAddressRange: 10.80.0.0/16
   reservedMemory: 8Gi
   memoryOvercommitPercent: 100

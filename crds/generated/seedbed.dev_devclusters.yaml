@@ -337,6 +337,13 @@ spec:
                     x-kubernetes-list-type: map
                 type: object
               controlPlane:
+                default:
+                  localVolumePolicy: Protect
+                  machine:
+                    cpus: 2
+                    disk: 20Gi
+                    memory: 3Gi
+                  replicas: 1
                 description: The machines of the control plane.
                 properties:
                   localVolumePolicy:
@@ -349,18 +356,24 @@ spec:
                     - Delete
                     type: string
                   machine:
+                    default:
+                      cpus: 2
+                      disk: 20Gi
+                      memory: 3Gi
                     description: The size of each machine.
                     properties:
                       cpus:
-                        description: The number of virtual CPUs.
+                        default: 2
+                        description: The number of virtual CPUs. Defaults to 2.
                         format: int32
                         maximum: 64.0
                         minimum: 1.0
                         type: integer
                       disk:
+                        default: 20Gi
                         description: |-
-                          The size of the root disk, as a quantity such as `20Gi`. The guest image grows to this size at the
-                          first boot. The host only stores what the guest writes.
+                          The size of the root disk, as a quantity. The guest image grows to this size at the
+                          first boot. The host only stores what the guest writes. Defaults to `20Gi`.
                         maxLength: 20
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -410,7 +423,8 @@ spec:
                         - name
                         x-kubernetes-list-type: map
                       memory:
-                        description: The amount of memory, as a quantity such as `3Gi`.
+                        default: 3Gi
+                        description: The amount of memory, as a quantity. Defaults to `3Gi`.
                         maxLength: 20
                         x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
@@ -419,10 +433,6 @@ spec:
                             3221225472
                           rule: >-
                             string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
-                    required:
-                    - cpus
-                    - disk
-                    - memory
                     type: object
                   nodeLabels:
                     additionalProperties:
@@ -511,8 +521,6 @@ spec:
                       machine, and with 5 of two. Defaults to 1.
                     format: int32
                     type: integer
-                required:
-                - machine
                 type: object
                 x-kubernetes-validations:
                 - message: "controlPlane.replicas must be 1, 3 or 5: etcd needs a majority, and an even number tolerates no more failures"
@@ -547,6 +555,15 @@ spec:
                 - Delete
                 - Retain
                 type: string
+              expireAfter:
+                description: |-
+                  The age at which the operator deletes the cluster with its data, such as `8h`. It warns a quarter of this time before, but
+                  at most an hour. If unset, the cluster does not expire.
+                maxLength: 32
+                type: string
+                x-kubernetes-validations:
+                - message: must be a duration of at least a minute, such as 30m, 8h or 168h
+                  rule: self.matches('^([0-9]{1,6}[smh]){1,3}$') && duration(self) >= duration('1m')
               files:
                 description: >-
                   Files that are written to every node before kubeadm runs. A change replaces the
@@ -608,6 +625,48 @@ spec:
                 x-kubernetes-list-map-keys:
                 - path
                 x-kubernetes-list-type: map
+              hibernation:
+                description: Times at which the cluster hibernates although `powerState` is `Running`.
+                nullable: true
+                properties:
+                  schedules:
+                    description: |-
+                      The cluster hibernates from each start of one of these schedules until its next end. A start has no effect if the cluster was
+                      created after it, or if the annotation `seedbed.dev/woken-at` has a later time.
+                    items:
+                      description: A time that comes again, such as each night.
+                      properties:
+                        end:
+                          description: When the cluster is started again, such as `0 7 * * mon-fri`.
+                          maxLength: 128
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must have the five fields of cron, such as '0 7 * * mon-fri'
+                            rule: self.matches('^[^ ]+( +[^ ]+){4}$')
+                        start:
+                          description: >-
+                            When the cluster is shut down, in the format of cron, such as `0 20 * *
+                            mon-fri`.
+                          maxLength: 128
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must have the five fields of cron, such as '0 20 * * mon-fri'
+                            rule: self.matches('^[^ ]+( +[^ ]+){4}$')
+                        timeZone:
+                          description: The time zone of both, such as `Europe/Berlin` or `UTC`.
+                          maxLength: 64
+                          minLength: 1
+                          type: string
+                      required:
+                      - end
+                      - start
+                      - timeZone
+                      type: object
+                    maxItems: 16
+                    type: array
+                required:
+                - schedules
+                type: object
               hostRef:
                 description: >-
                   The `HypervisorHost` on which the machines run. If unset, the operator chooses
@@ -821,6 +880,46 @@ spec:
                   If true, the operator changes nothing in this cluster, but still updates its
                   status.
                 type: boolean
+              ports:
+                description: |-
+                  TCP ports of the cluster that are published on the user's computer. An instance does that by itself; with another seed
+                  cluster, `kubectl seedbed cluster forward` does. Changes apply at once.
+                items:
+                  description: A port of the computer that leads into a cluster.
+                  properties:
+                    address:
+                      description: >-
+                        The IP address of the computer that gets the port. If unset, it is `127.0.0.1`.
+                        With `0.0.0.0`, other computers reach the port.
+                      maxLength: 45
+                      nullable: true
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be an IP address, such as 127.0.0.1 or 0.0.0.0
+                        rule: isIP(self)
+                    hostPort:
+                      description: The port on the computer.
+                      format: int32
+                      maximum: 65535.0
+                      minimum: 1.0
+                      type: integer
+                    port:
+                      description: |-
+                        The port of a Service of type `LoadBalancer`, or else one on which a node accepts connections, such as a `nodePort` or the
+                        `hostPort` of a pod.
+                      format: int32
+                      maximum: 65535.0
+                      minimum: 1.0
+                      type: integer
+                  required:
+                  - hostPort
+                  - port
+                  type: object
+                maxItems: 128
+                type: array
+                x-kubernetes-validations:
+                - message: two ports have the same hostPort
+                  rule: self.all(a, self.exists_one(b, b.hostPort == a.hostPort))
               postKubeadmCommands:
                 description: >-
                   Shell commands that run as root on every node after kubeadm. A change replaces
@@ -831,6 +930,13 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              powerState:
+                description: Whether a cluster is to run.
+                enum:
+                - Running
+                - Hibernated
+                nullable: true
+                type: string
               preKubeadmCommands:
                 description: >-
                   Shell commands that run as root on every node before kubeadm. A change replaces
@@ -857,6 +963,28 @@ spec:
                 required:
                 - name
                 type: object
+              source:
+                description: |-
+                  Makes the cluster a clone: it starts with the control planes, the keys and the data of a snapshot, in its own network. Its
+                  immutable settings must be those of the snapshot, except for `network.nodeCIDR` and `controlPlaneEndpoint`.
+                nullable: true
+                properties:
+                  snapshotRef:
+                    description: >-
+                      The `ClusterSnapshot`, in the same namespace. You can delete it once the
+                      cluster is Ready.
+                    properties:
+                      name:
+                        description: The name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                required:
+                - snapshotRef
+                type: object
               ssh:
                 description: SSH access to the nodes. Changes apply to the running nodes.
                 nullable: true
@@ -880,7 +1008,9 @@ spec:
               upgrade:
                 default:
                   approval: Automatic
-                description: How the upgrades that a change of `version` starts are approved.
+                description: >-
+                  How the upgrades that a change of `version` starts are approved, and whether
+                  upgrades keep a snapshot.
                 properties:
                   approval:
                     default: Automatic
@@ -901,6 +1031,11 @@ spec:
                     x-kubernetes-validations:
                     - message: must be a Kubernetes version with a leading v and three numbers, such as v1.35.4
                       rule: self.matches(r'^v1\.[0-9]{1,3}\.[0-9]{1,3}$')
+                  keepSnapshot:
+                    description: >-
+                      If true, each upgrade of the cluster first takes a `ClusterSnapshot`, which
+                      stays until you delete it.
+                    type: boolean
                 type: object
                 x-kubernetes-validations:
                 - message: "upgrade.approvedVersion has no effect unless upgrade.approval is Manual: set it to Manual, or remove upgrade.approvedVersion"
@@ -925,7 +1060,6 @@ spec:
                 - message: must be a Kubernetes version with a leading v and three numbers, such as v1.35.4
                   rule: self.matches(r'^v1\.[0-9]{1,3}\.[0-9]{1,3}$')
             required:
-            - controlPlane
             - version
             type: object
             x-kubernetes-validations:
@@ -1037,6 +1171,32 @@ spec:
                 format: int32
                 nullable: true
                 type: integer
+              expiresAt:
+                description: When the operator deletes the cluster because of `spec.expireAfter`.
+                format: date-time
+                nullable: true
+                type: string
+              expiryWarnedAt:
+                description: When the operator warned of that.
+                format: date-time
+                nullable: true
+                type: string
+              hibernation:
+                description: The progress of hibernation; unset while the cluster runs.
+                nullable: true
+                properties:
+                  since:
+                    description: When it reached this stage.
+                    format: date-time
+                    type: string
+                  stage:
+                    description: "How far the cluster has got. Known values: StoppingWorkers, StoppingControlPlanes, Hibernated, Waking."
+                    maxLength: 63
+                    type: string
+                required:
+                - since
+                - stage
+                type: object
               host:
                 description: The `HypervisorHost` that the cluster is on. It never changes.
                 nullable: true
@@ -1100,6 +1260,11 @@ spec:
                   scripts.
                 nullable: true
                 type: string
+              readyAt:
+                description: When the cluster was first Ready.
+                format: date-time
+                nullable: true
+                type: string
               readyNodes:
                 description: The number of Ready nodes.
                 format: int32
@@ -1120,6 +1285,8 @@ spec:
         title: DevCluster
         type: object
         x-kubernetes-validations:
+        - message: "spec.source cannot be added or changed: to return this cluster to a snapshot, create a ClusterRestore"
+          rule: "!has(self.spec.source) || has(oldSelf.spec.source) && self.spec.source == oldSelf.spec.source"
         - message: "a DevCluster's name has at most 40 characters: the names of its machines contain it"
           rule: size(self.metadata.name) <= 40
         - message: "a DevCluster's name has no dots: the names of its machines contain it"

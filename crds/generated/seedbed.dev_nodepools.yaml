@@ -212,20 +212,26 @@ spec:
                 - Delete
                 type: string
               machine:
+                default:
+                  cpus: 2
+                  disk: 20Gi
+                  memory: 3Gi
                 description: |-
                   The size of each machine. A change of `cpus` or `memory` drains and restarts the machines. A change of the disks
                   replaces them.
                 properties:
                   cpus:
-                    description: The number of virtual CPUs.
+                    default: 2
+                    description: The number of virtual CPUs. Defaults to 2.
                     format: int32
                     maximum: 64.0
                     minimum: 1.0
                     type: integer
                   disk:
+                    default: 20Gi
                     description: |-
-                      The size of the root disk, as a quantity such as `20Gi`. The guest image grows to this size at the
-                      first boot. The host only stores what the guest writes.
+                      The size of the root disk, as a quantity. The guest image grows to this size at the
+                      first boot. The host only stores what the guest writes. Defaults to `20Gi`.
                     maxLength: 20
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -275,7 +281,8 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                   memory:
-                    description: The amount of memory, as a quantity such as `3Gi`.
+                    default: 3Gi
+                    description: The amount of memory, as a quantity. Defaults to `3Gi`.
                     maxLength: 20
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -284,10 +291,6 @@ spec:
                         3221225472
                       rule: >-
                         string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
-                required:
-                - cpus
-                - disk
-                - memory
                 type: object
               nodeLabels:
                 additionalProperties:
@@ -384,6 +387,20 @@ spec:
                 maximum: 200.0
                 minimum: 0.0
                 type: integer
+              source:
+                description: |-
+                  In a clone, the workers of the snapshot with which the pool starts. After that, it scales to `replicas`. Nodes of the
+                  snapshot that no pool takes are removed.
+                nullable: true
+                properties:
+                  pool:
+                    description: The name of a pool in the snapshot that `spec.source` of the cluster names.
+                    maxLength: 50
+                    minLength: 1
+                    type: string
+                required:
+                - pool
+                type: object
               strategy:
                 default:
                   maxSurge: 1
@@ -423,7 +440,6 @@ spec:
                 type: string
             required:
             - clusterRef
-            - machine
             type: object
             x-kubernetes-validations:
             - message: "machine.memory must be at least 1Gi: a node does not start with less"

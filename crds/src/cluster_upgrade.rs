@@ -1,5 +1,7 @@
 //! The `ClusterUpgrade`: one Kubernetes upgrade of a cluster, from the plan to its outcome.
 
+#![allow(clippy::struct_excessive_bools, reason = "each is a field of the API")]
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::core::Duration;
 use kube::{CustomResource, KubeSchema};
@@ -35,6 +37,7 @@ use crate::upgrade_checks::{SoakBaseline, UpgradeCheck};
     printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Succeeded')].message", priority = 1, description = "What was found and what to do."),
     validation = Rule::new("self.spec.clusterRef == oldSelf.spec.clusterRef").message("spec.clusterRef cannot be changed: create another ClusterUpgrade"),
     validation = Rule::new("self.spec.version == oldSelf.spec.version").message("spec.version cannot be changed: create another ClusterUpgrade"),
+    validation = Rule::new("!has(self.spec.keepSnapshot) || !self.spec.keepSnapshot || has(oldSelf.spec.keepSnapshot) && oldSelf.spec.keepSnapshot").message("spec.keepSnapshot cannot be set later, because the snapshot is taken first: create another ClusterUpgrade"),
     validation = Rule::new("self.spec.dryRun == oldSelf.spec.dryRun").message("spec.dryRun cannot be changed: create another ClusterUpgrade")
 )]
 #[serde(rename_all = "camelCase")]
@@ -77,6 +80,10 @@ pub struct ClusterUpgradeSpec {
     /// If true, the upgrade is approved. It cannot be rolled back after `Commit`.
     #[serde(default)]
     pub approved: bool,
+    /// If true, the upgrade first takes a `ClusterSnapshot`, to which a `ClusterRestore` can return even after `Commit`. The
+    /// snapshot stays until you delete it. `spec.upgrade.keepSnapshot` of the `DevCluster` has the same effect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_snapshot: bool,
     /// Preflight checks whose findings do not stop the upgrade. `status.findings` still lists them, marked as
     /// skipped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -361,6 +368,8 @@ open_enum! {
         SoakFailed,
         /// The upgrade failed after `Commit`, and `spec.onFailureAfterCommit` is `RestoreSnapshot`.
         FailedAfterCommit,
+        /// The upgrade was stalled, and a `ClusterRestore` took its place.
+        ClusterRestored,
     }
 }
 

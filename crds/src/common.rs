@@ -43,19 +43,40 @@ pub struct SecretKeyReference {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MachineResources {
-    /// The number of virtual CPUs.
+    /// The number of virtual CPUs. Defaults to 2.
+    #[serde(default = "default_cpus")]
     #[schemars(range(min = 1, max = 64))]
     pub cpus: i32,
-    /// The amount of memory, as a quantity such as `3Gi`.
+    /// The amount of memory, as a quantity. Defaults to `3Gi`.
+    #[serde(default = "default_memory")]
     pub memory: Quantity,
-    /// The size of the root disk, as a quantity such as `20Gi`. The guest image grows to this size at the
-    /// first boot. The host only stores what the guest writes.
+    /// The size of the root disk, as a quantity. The guest image grows to this size at the
+    /// first boot. The host only stores what the guest writes. Defaults to `20Gi`.
+    #[serde(default = "default_disk")]
     pub disk: Quantity,
     /// Additional disks for the data of workloads. They are empty at first, and the host only stores what the
     /// guest writes. A rollback of an upgrade does not revert them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub extra_disks: Vec<ExtraDisk>,
+}
+
+impl Default for MachineResources {
+    fn default() -> Self {
+        Self { cpus: default_cpus(), memory: default_memory(), disk: default_disk(), extra_disks: Vec::new() }
+    }
+}
+
+fn default_cpus() -> i32 {
+    2
+}
+
+fn default_memory() -> Quantity {
+    "3Gi".into()
+}
+
+fn default_disk() -> Quantity {
+    "20Gi".into()
 }
 
 /// The processors and the memory of a machine.
@@ -274,6 +295,17 @@ pub(crate) fn duration(_: &mut SchemaGenerator) -> Schema {
         "x-kubernetes-validations": [{
             "rule": "self.matches('^([0-9.]+(ns|us|µs|ms|s|m|h))+$') && duration(self) >= duration('0s')",
             "message": "must be a duration such as 90s, 1h30m or 500ms"
+        }]
+    })
+}
+
+pub(crate) fn lifetime(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "string",
+        "maxLength": 32,
+        "x-kubernetes-validations": [{
+            "rule": "self.matches('^([0-9]{1,6}[smh]){1,3}$') && duration(self) >= duration('1m')",
+            "message": "must be a duration of at least a minute, such as 30m, 8h or 168h"
         }]
     })
 }

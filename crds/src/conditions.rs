@@ -6,7 +6,7 @@ use std::fmt;
 macro_rules! conditions {
     ($($(#[doc = $doc:literal])+ $name:ident = $type_:literal on [$($kind:literal),+],)+) => {
         /// Condition types. Every kind has `Reconciling`, `Stalled` and a summary: `Succeeded` for a
-        /// `ClusterUpgrade`, and `Ready` for all others. kstatus reads `Ready`, `Reconciling` and `Stalled`.
+        /// `ClusterUpgrade` and a `ClusterRestore`, and `Ready` for all others. kstatus reads `Ready`, `Reconciling` and `Stalled`.
         pub mod condition {
             $($(#[doc = $doc])+ pub const $name: &str = $type_;)+
 
@@ -31,24 +31,28 @@ macro_rules! conditions {
 
 conditions! {
     /// Summary: the object is in the desired state.
-    READY = "Ready" on ["DevCluster", "NodePool", "DevMachine", "HypervisorHost", "KubernetesRelease"],
-    /// Summary: the upgrade is complete. For a dry run: the upgrade is planned, and the preflight checks
+    READY = "Ready" on ["DevCluster", "NodePool", "ClusterSnapshot", "DevMachine", "HypervisorHost", "KubernetesRelease"],
+    /// Summary: the upgrade or the restore is complete. For a dry run: the upgrade is planned, and the preflight checks
     /// found no errors.
-    SUCCEEDED = "Succeeded" on ["ClusterUpgrade"],
+    SUCCEEDED = "Succeeded" on ["ClusterUpgrade", "ClusterRestore"],
     /// The operator is working on the object, or waits for something.
-    RECONCILING = "Reconciling" on ["DevCluster", "NodePool", "ClusterUpgrade", "DevMachine", "HypervisorHost", "KubernetesRelease"],
+    RECONCILING = "Reconciling" on ["DevCluster", "NodePool", "ClusterUpgrade", "ClusterSnapshot", "ClusterRestore", "DevMachine", "HypervisorHost", "KubernetesRelease"],
     /// The operator cannot continue until the user changes something.
-    STALLED = "Stalled" on ["DevCluster", "NodePool", "ClusterUpgrade", "DevMachine", "HypervisorHost", "KubernetesRelease"],
+    STALLED = "Stalled" on ["DevCluster", "NodePool", "ClusterUpgrade", "ClusterSnapshot", "ClusterRestore", "DevMachine", "HypervisorHost", "KubernetesRelease"],
     /// The upgrade can no longer be rolled back.
     POINT_OF_NO_RETURN_PASSED = "PointOfNoReturnPassed" on ["ClusterUpgrade"],
     /// The Kubernetes version of the cluster differs from `spec.version`.
     VERSION_DRIFT = "VersionDrift" on ["DevCluster"],
+    /// False while the cluster's upgrade waits for approval. Otherwise, the cluster does not have this condition.
+    UPGRADE_APPROVED = "UpgradeApproved" on ["DevCluster"],
     /// The parts of the spec that the schema cannot validate are valid.
     SPEC_VALID = "SpecValid" on ["DevCluster"],
     /// The operator has chosen a host for a cluster without `spec.hostRef`. The message says why it left out each other host.
     HOST_SELECTED = "HostSelected" on ["DevCluster"],
     /// The host is reachable.
     HOST_REACHABLE = "HostReachable" on ["DevCluster", "HypervisorHost"],
+    /// The operator can connect to the nodes on a remote host.
+    NODES_REACHABLE = "NodesReachable" on ["HypervisorHost"],
     /// The release exists, and all of its files are on the host.
     RELEASE_AVAILABLE = "ReleaseAvailable" on ["DevCluster", "KubernetesRelease"],
     /// The network of the cluster is active.
@@ -124,6 +128,24 @@ reasons! {
     RequestRejected => "Change what the API server's answer in the message names. The request is repeated.",
     /// `spec.paused` is true, so the operator changes nothing.
     Paused => "Set spec.paused to false to continue.",
+    /// The cluster's machines shut down, because it is to hibernate.
+    Hibernating => "Wait. A guest that does not shut down within two minutes loses its power.",
+    /// The cluster's machines are off, because of `spec.powerState` or a schedule.
+    Hibernated => "To start them, run kubectl seedbed cluster wake, or set spec.powerState of the DevCluster to Running.",
+    /// The cluster starts after it hibernated.
+    Waking => "Wait. After ten minutes, the condition has the reason of the part that is missing.",
+    /// The disks of the cluster are being copied or imported.
+    TakingSnapshot => "Wait.",
+    /// The `ClusterSnapshot` that the object names does not exist.
+    SnapshotNotFound => "Correct the name, or import the snapshot. kubectl seedbed snapshot list shows all.",
+    /// The snapshot lacks a volume or its Secret, or does not fit the cluster.
+    SnapshotUnusable => "Follow the message, or use another snapshot.",
+    /// A `ClusterRestore` replaces the cluster's machines, or a machine starts from the disks of a snapshot.
+    Restoring => "Wait.",
+    /// The cluster was returned to a snapshot. If that has an older version than the spec, no upgrade starts by itself.
+    Restored => "To keep the older version, set spec.version to it. To upgrade again, create a ClusterUpgrade.",
+    /// The restore has ended without a cluster that runs. The message says whether the cluster was changed.
+    RestoreFailed => "Correct the cause in the message, and create another ClusterRestore.",
     /// The object is being deleted.
     Deleting => "Wait. The message names what is not deleted yet.",
     /// The spec contains an invalid value. The message contains the field, the value and what is expected.
@@ -150,6 +172,14 @@ reasons! {
     HostUnreachable => "Check that the libvirt daemon of the host is running and that spec.libvirt.uri of the HypervisorHost is correct. For a simulated host, check that seedbed-simulator is running and listens on spec.simulated.socket.",
     /// The host is reachable.
     HostReachable => "Nothing to do.",
+    /// The operator has connected to a node on the host.
+    NodesReachable => "Nothing to do.",
+    /// The host has no running node to which the operator could connect.
+    NoNodes => "Nothing to do. The message names the route that the operator will need.",
+    /// The operator cannot connect to the nodes, and their networks use NAT.
+    NetworksNotRouted => "Set spec.libvirt.routed, add the route in the message, and create the clusters again.",
+    /// The operator cannot connect to the nodes, although the host routes their networks.
+    RouteMissing => "Add the route in the message.",
     /// The storage pool of the host does not exist or is not active.
     StoragePoolUnusable => "Define and start the pool on the host, or change spec.libvirt.storagePool.",
     /// No `KubernetesRelease` has the required version, or the one in `spec.releaseRef` does not exist.

@@ -10,11 +10,13 @@ use serde_json::{Map, Value};
 
 use crate::common::{
     KubeadmPatch, LocalReference, LocalVolumePolicy, MachineResources, NodeFile, NodeTaint, TimingProfile,
+    lifetime,
 };
 use crate::containerd::Containerd;
+use crate::hibernation::{ClusterPowerState, Hibernation, HibernationStatus};
 use crate::labels::node_labels;
 use crate::upgrade_checks::preserve_unknown_fields;
-use crate::{Addon, Approval, LabelSelector, MachineHealthCheck, cidr};
+use crate::{Addon, Approval, ClusterSource, LabelSelector, MachineHealthCheck, PublishedPort, cidr};
 
 /// A Kubernetes cluster whose nodes are virtual machines: its version, host, control plane and network.
 ///
@@ -41,6 +43,7 @@ use crate::{Addon, Approval, LabelSelector, MachineHealthCheck, cidr};
     printcolumn(name = "Endpoint", type_ = "string", json_path = ".status.controlPlaneEndpoint", priority = 1, description = "Address and port of the API server."),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
     printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
+    validation = Rule::new("!has(self.spec.source) || has(oldSelf.spec.source) && self.spec.source == oldSelf.spec.source").message("spec.source cannot be added or changed: to return this cluster to a snapshot, create a ClusterRestore"),
     validation = Rule::new("size(self.metadata.name) <= 40").message("a DevCluster's name has at most 40 characters: the names of its machines contain it"),
     validation = Rule::new("!self.metadata.name.contains('.')").message("a DevCluster's name has no dots: the names of its machines contain it"),
     validation = Rule::new("!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')").message("spec.controlPlane.recoverFrom must name a control plane machine of this cluster: status.controlPlanes lists them"),
@@ -75,7 +78,12 @@ pub struct DevClusterSpec {
     /// Limits the hosts from which the operator chooses, by their labels. A cluster stays on its host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host_selector: Option<LabelSelector>,
+    /// Makes the cluster a clone: it starts with the control planes, the keys and the data of a snapshot, in its own network. Its
+    /// immutable settings must be those of the snapshot, except for `network.nodeCIDR` and `controlPlaneEndpoint`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<ClusterSource>,
     /// The machines of the control plane.
+    #[serde(default)]
     pub control_plane: ControlPlane,
     /// The DNS name or IPv4 address at which nodes and users reach the API server, without a port (which is 6443). If unset,
     /// this is the second address of the node CIDR, which moves to another control plane if its machine fails. A name leads
@@ -87,6 +95,12 @@ pub struct DevClusterSpec {
     /// The address ranges and the DNS domain.
     #[serde(default)]
     pub network: Network,
+    /// TCP ports of the cluster that are published on the user's computer. An instance does that by itself; with another seed
+    /// cluster, `kubectl seedbed cluster forward` does. Changes apply at once.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(validation = ("self.all(a, self.exists_one(b, b.hostPort == a.hostPort))", "two ports have the same hostPort"))]
+    #[schemars(length(max = 128))]
+    pub ports: Vec<PublishedPort>,
     /// The pod network.
     #[serde(default)]
     pub cni: Cni,
@@ -127,10 +141,21 @@ pub struct DevClusterSpec {
     /// If true, the operator changes nothing in this cluster, but still updates its status.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
+    /// `Hibernated` shuts the cluster down, and `Running` or no value wakes it. An upgrade that has started ends first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub power_state: Option<ClusterPowerState>,
+    /// Times at which the cluster hibernates although `powerState` is `Running`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hibernation: Option<Hibernation>,
+    /// The age at which the operator deletes the cluster with its data, such as `8h`. It warns a quarter of this time before, but
+    /// at most an hour. If unset, the cluster does not expire.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "lifetime")]
+    pub expire_after: Option<kube::core::Duration>,
     /// What happens to the machines when this object is deleted. Defaults to `Delete`.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
-    /// How the upgrades that a change of `version` starts are approved.
+    /// How the upgrades that a change of `version` starts are approved, and whether upgrades keep a snapshot.
     #[serde(default)]
     pub upgrade: UpgradePolicy,
     /// How many completed upgrades are kept, of those that a change of `version` started. The last upgrade
@@ -206,6 +231,7 @@ pub struct ControlPlane {
     #[serde(default)]
     pub local_volume_policy: LocalVolumePolicy,
     /// The size of each machine.
+    #[serde(default)]
     pub machine: MachineResources,
     /// Labels of the control plane's nodes, in addition to those that kubeadm sets.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -216,6 +242,19 @@ pub struct ControlPlane {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub node_taints: Option<Vec<NodeTaint>>,
+}
+
+impl Default for ControlPlane {
+    fn default() -> Self {
+        Self {
+            replicas: one(),
+            recover_from: None,
+            local_volume_policy: LocalVolumePolicy::default(),
+            machine: MachineResources::default(),
+            node_labels: BTreeMap::new(),
+            node_taints: None,
+        }
+    }
 }
 
 fn one() -> i32 {
@@ -415,6 +454,9 @@ pub struct UpgradePolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20), regex(pattern = r"^v1\.[0-9]{1,3}\.[0-9]{1,3}$"))]
     pub approved_version: Option<String>,
+    /// If true, each upgrade of the cluster first takes a `ClusterSnapshot`, which stays until you delete it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_snapshot: bool,
 }
 
 /// The observed state of a cluster.
@@ -452,6 +494,18 @@ pub struct DevClusterStatus {
     /// When the operator first observed that the control plane is initialized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub initialized_at: Option<Time>,
+    /// When the cluster was first Ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready_at: Option<Time>,
+    /// The progress of hibernation; unset while the cluster runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hibernation: Option<HibernationStatus>,
+    /// When the operator deletes the cluster because of `spec.expireAfter`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Time>,
+    /// When the operator warned of that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiry_warned_at: Option<Time>,
     /// The desired number of nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub desired_nodes: Option<i32>,

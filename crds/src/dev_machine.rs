@@ -5,6 +5,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::cluster_snapshot::MachineSource;
 use crate::common::{LocalReference, MachineResources, MachineSize};
 use crate::open_enum::open_enum;
 
@@ -41,7 +42,9 @@ const SPEC_IS_FIXED: &str = "self.spec.clusterRef == oldSelf.spec.clusterRef && 
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
     printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
     validation = Rule::new("!self.metadata.name.contains('.') && size(self.metadata.name) <= 63").message("a DevMachine's name has no dots and at most 63 characters: it is the host name of the guest"),
-    validation = Rule::new(SPEC_IS_FIXED).message("only powerState and network in the spec of a DevMachine can be changed: for the other fields, change its NodePool or DevCluster")
+    validation = Rule::new(SPEC_IS_FIXED).message("only powerState and network in the spec of a DevMachine can be changed: for the other fields, change its NodePool or DevCluster"),
+    validation = Rule::new("!has(self.spec.source) || has(oldSelf.spec.source)").message("spec.source of a DevMachine cannot be added: create a ClusterRestore"),
+    validation = Rule::new("!has(oldSelf.spec.source) || has(self.spec.source) && self.spec.source == oldSelf.spec.source").message("spec.source of a DevMachine cannot be changed: create a ClusterRestore")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DevMachineSpec {
@@ -61,6 +64,9 @@ pub struct DevMachineSpec {
     /// that time. The machine then uses the release that the cluster would choose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_ref: Option<LocalReference>,
+    /// The disks with which a restore or a clone creates the machine. Absent if it starts with the guest image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<MachineSource>,
     /// The size with which the machine is created. `status.size` has its current processors and memory.
     pub machine: MachineResources,
     /// A hash of the settings with which the machine is created.
@@ -73,6 +79,18 @@ pub struct DevMachineSpec {
     /// `Connected`.
     #[serde(default)]
     pub network: NetworkConnection,
+}
+
+impl DevMachine {
+    /// Returns the name of the machine's node. It is the machine's own, except in a clone.
+    pub fn node_name(&self) -> &str {
+        self.spec
+            .source
+            .as_ref()
+            .map(|source| &source.node_name)
+            .or(self.metadata.name.as_ref())
+            .map_or("", String::as_str)
+    }
 }
 
 /// The power state in which a user wants a machine to be.
@@ -302,7 +320,8 @@ mod tests {
         let schema = schemars::schema_for!(DevMachineSpec);
         for field in schema.get("properties").and_then(|fields| fields.as_object()).unwrap().keys() {
             let is_fixed = SPEC_IS_FIXED.contains(&format!("self.spec.{field} == oldSelf.spec.{field}"));
-            assert_eq!(is_fixed, !["powerState", "network"].contains(&field.as_str()), "{field}");
+            // `source` has rules of its own.
+            assert_eq!(is_fixed, !["powerState", "network", "source"].contains(&field.as_str()), "{field}");
         }
     }
 }

@@ -187,6 +187,35 @@ pub struct LibvirtHost {
     /// The name of the storage pool for volumes. The pool must exist, be active, and store volumes as files.
     #[schemars(length(min = 1, max = 253))]
     pub storage_pool: String,
+    /// Makes the machines of new clusters reachable from other computers, which an operator on another computer needs. If unset,
+    /// their networks use NAT, and only the host reaches them. Existing clusters keep their networks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub routed: Option<RoutedNetworks>,
+}
+
+impl LibvirtHost {
+    /// Returns the name or address of the host in the URI; none if libvirt runs on the operator's machine.
+    pub fn remote_host(&self) -> Option<&str> {
+        let authority = self.uri.split_once("://")?.1.split(['/', '?']).next()?;
+        let host = authority.rsplit('@').next()?;
+        let name = match host.strip_prefix('[') {
+            Some(ipv6) => ipv6.split(']').next(),
+            None => host.split(':').next(),
+        };
+        name.filter(|name| !name.is_empty())
+    }
+}
+
+/// Networks without NAT. Other computers need a route to `nodeAddressRange` through the host, and so does the router through which
+/// machines reach the internet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RoutedNetworks {
+    /// The network interface of the host, such as `eth0`. Packets from and to machines pass only this one, so that the host keeps
+    /// its clusters apart.
+    #[x_kube(validation = ("self.matches('^[A-Za-z0-9][-A-Za-z0-9_.]*$')", "must be the name of a network interface, such as eth0"))]
+    #[schemars(length(min = 1, max = 15))]
+    pub interface: String,
 }
 
 /// The type of the machines on a host.
@@ -336,6 +365,10 @@ pub struct HypervisorHostStatus {
     /// The resources of the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<HostResources>,
+    /// How the disks of machines are copied: `Overlay` for virtual machines, `Reflink` for container machines in a storage pool
+    /// that has reflinks, and otherwise `Full`. With `Full`, a cluster pauses until its snapshot is complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_copies: Option<String>,
     /// The number of virtual machines on the host that Seedbed manages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machines: Option<i32>,

@@ -9,6 +9,8 @@
 
 mod addon;
 mod cidr;
+mod cluster_restore;
+mod cluster_snapshot;
 mod cluster_upgrade;
 mod common;
 pub mod conditions;
@@ -16,6 +18,7 @@ mod containerd;
 mod dev_cluster;
 mod dev_machine;
 mod health_check;
+mod hibernation;
 mod hypervisor_host;
 mod kubernetes_release;
 mod label_selector;
@@ -23,10 +26,15 @@ mod labels;
 mod node_pool;
 mod open_enum;
 mod patterns;
+mod port;
 pub mod quantity;
 mod upgrade_checks;
 
 pub use addon::Addon;
+pub use cluster_restore::{ClusterRestore, ClusterRestoreSpec, ClusterRestoreStatus, RestoreStage};
+pub use cluster_snapshot::{
+    ClusterSnapshot, ClusterSnapshotSpec, ClusterSnapshotStatus, ClusterSource, MachineSource, PoolSource,
+};
 pub use cluster_upgrade::{
     Approval, ClusterUpgrade, ClusterUpgradeSpec, ClusterUpgradeStatus, OnFailureAfterCommit, PreflightCheck,
     PreflightFinding, PreflightSeverity, RollbackCause, UpgradePhase, UpgradeRollback, UpgradeStep,
@@ -47,9 +55,13 @@ pub use dev_machine::{
     MachineAddress, MachineAddressType, MachineRole, NetworkConnection, NodeInfo, PowerState, SettingsStatus,
 };
 pub use health_check::MachineHealthCheck;
+pub use hibernation::{
+    ClusterPowerState, Hibernation, HibernationSchedule, HibernationStage, HibernationStatus,
+};
 pub use hypervisor_host::{
     DomainType, HostResources, HypervisorHost, HypervisorHostSpec, HypervisorHostStatus, LibvirtHost,
-    LocalRegistryHosting, MAX_IMAGES, OrphanPolicy, OrphanedResource, SimulatedDurations, SimulatedHost,
+    LocalRegistryHosting, MAX_IMAGES, OrphanPolicy, OrphanedResource, RoutedNetworks, SimulatedDurations,
+    SimulatedHost,
 };
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSON, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
@@ -63,6 +75,7 @@ pub use kubernetes_release::{
 pub use label_selector::{LabelOperator, LabelRequirement, LabelSelector};
 pub use node_pool::{IntOrPercent, NodePool, NodePoolSpec, NodePoolStatus, RolloutStrategy, UpgradeStrategy};
 pub use open_enum::UnknownValue;
+pub use port::PublishedPort;
 pub use quantity::Quantity;
 pub use upgrade_checks::{
     CheckJobStatus, HttpGetCheck, HttpScheme, JobCheck, JobTemplate, JobTemplateMetadata, PodRestarts,
@@ -84,6 +97,8 @@ pub fn documented_crds() -> Vec<CustomResourceDefinition> {
         DevCluster::crd(),
         NodePool::crd(),
         ClusterUpgrade::crd(),
+        ClusterSnapshot::crd(),
+        ClusterRestore::crd(),
         DevMachine::crd(),
         HypervisorHost::crd(),
         KubernetesRelease::crd(),

@@ -7,6 +7,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::cluster_snapshot::PoolSource;
 use crate::common::{LocalReference, LocalVolumePolicy, MachineResources, NodeFile, NodeTaint};
 use crate::dev_cluster::KubeadmSettings;
 use crate::labels::node_labels;
@@ -47,12 +48,17 @@ use crate::labels::node_labels;
 pub struct NodePoolSpec {
     /// The `DevCluster` of the workers, in the same namespace.
     pub cluster_ref: LocalReference,
+    /// In a clone, the workers of the snapshot with which the pool starts. After that, it scales to `replicas`. Nodes of the
+    /// snapshot that no pool takes are removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<PoolSource>,
     /// The desired number of workers. Defaults to 1.
     #[serde(default = "one")]
     #[schemars(range(min = 0, max = 200))]
     pub replicas: i32,
     /// The size of each machine. A change of `cpus` or `memory` drains and restarts the machines. A change of the disks
     /// replaces them.
+    #[serde(default)]
     pub machine: MachineResources,
     /// Labels of the nodes. Changes apply to the running nodes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -85,6 +85,8 @@ pub enum StepKind {
     Release,
     /// Rendering the documents of a machine or cluster from their spec.
     Render,
+    /// Reading or writing the description of a snapshot.
+    Snapshot,
     /// Generating a join token.
     Token,
 }
@@ -103,6 +105,7 @@ impl StepKind {
             Self::Pki => "keys",
             Self::Release => "release",
             Self::Render => "render",
+            Self::Snapshot => "snapshot",
             Self::Token => "token",
         }
     }

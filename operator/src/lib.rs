@@ -6,6 +6,7 @@
 //!
 //! - [`process`]: start-up, leader election and shutdown
 //! - [`controllers`]: one controller for each kind
+//! - `monitoring`: the metrics of child clusters
 //! - [`reconcile`]: what all controllers share
 //! - [`cluster_state`], [`cache`]: what is stored for one cluster; watched objects
 //! - [`resources`]: questions about API objects, without I/O
@@ -25,6 +26,7 @@ pub mod health;
 pub mod hosts;
 pub mod kube_ext;
 pub mod metrics;
+mod monitoring;
 pub mod process;
 pub mod reconcile;
 pub mod render;

@@ -12,6 +12,8 @@
 //! [`Instance::up`] creates what is missing, [`Instance::start`] starts it again after a reboot of the machine, and
 //! [`Instance::down`] removes everything. All can be interrupted at any point and run again.
 //!
+//! [`remote`] serves a seed cluster that runs elsewhere.
+//!
 //! Processes are identified by pid files that contain the process's start time, never by their names.
 
 mod components;
@@ -20,6 +22,7 @@ mod instance;
 mod lifecycle;
 mod network;
 mod progress;
+pub mod remote;
 mod supervisor;
 mod system;
 
@@ -28,8 +31,10 @@ mod testing;
 
 pub use crate::{
     components::{
+        argocd::GitOps,
         image_names,
         manifests::{LOCAL_HOST, SYSTEM_NAMESPACE},
+        monitoring::{Monitoring, installed_grafana},
         simulator::SIMULATOR_UNIT,
     },
     error::{Error, Result},

@@ -30,6 +30,8 @@ fn resource_of(kind: &str) -> (&'static str, &'static str, &'static str, bool) {
     match kind {
         "DevCluster" => ("seedbed.dev", "v1alpha1", "devclusters", true),
         "NodePool" => ("seedbed.dev", "v1alpha1", "nodepools", true),
+        "ClusterSnapshot" => ("seedbed.dev", "v1alpha1", "clustersnapshots", true),
+        "ClusterRestore" => ("seedbed.dev", "v1alpha1", "clusterrestores", true),
         "ClusterUpgrade" => ("seedbed.dev", "v1alpha1", "clusterupgrades", true),
         "DevMachine" => ("seedbed.dev", "v1alpha1", "devmachines", true),
         "HypervisorHost" => ("seedbed.dev", "v1alpha1", "hypervisorhosts", false),

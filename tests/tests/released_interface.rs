@@ -84,9 +84,12 @@ fn loosens(rule: &Value, old: &Value) -> bool {
 
 /// Returns true if the rule accepts every object without a field that the release did not have.
 fn needs_new_field(rule: &Value, released_fields: &Value) -> bool {
-    let guard = rule.as_str().unwrap().strip_prefix("!has(self.").and_then(|rest| rest.split_once(") || "));
-    guard.is_some_and(|(field, _)| {
-        field.chars().all(char::is_alphanumeric) && released_fields[field].is_null()
+    let rule = rule.as_str().unwrap();
+    let rest = rule.strip_prefix("!has(self.").or_else(|| rule.strip_prefix("!has(oldSelf."));
+    let guard = rest.and_then(|rest| rest.split_once(") || "));
+    guard.is_some_and(|(path, _)| {
+        let pointer = format!("/{}", path.replace('.', "/properties/"));
+        path.chars().all(|c| c.is_alphanumeric() || c == '.') && released_fields.pointer(&pointer).is_none()
     })
 }
 
@@ -103,7 +106,14 @@ fn breaks(path: &str, released: &Value, today: &Value) -> Vec<String> {
             "description" => true,
             "properties" => {
                 for (name, field) in old.as_object().into_iter().flatten() {
-                    found.extend(breaks(&format!("{path}.{name}"), field, &new[name]));
+                    let mut new = new[name].clone();
+                    // Every released object has a required field, so a default changes none.
+                    if let Some(new) = new.as_object_mut()
+                        && entries(&released["required"]).any(|required| required == name)
+                    {
+                        new.remove("default");
+                    }
+                    found.extend(breaks(&format!("{path}.{name}"), field, &new));
                 }
                 true
             }

@@ -233,6 +233,11 @@ spec:
                   If true, the upgrade is only planned and checked. Neither the cluster nor its
                   host changes.
                 type: boolean
+              keepSnapshot:
+                description: |-
+                  If true, the upgrade first takes a `ClusterSnapshot`, to which a `ClusterRestore` can return even after `Commit`. The
+                  snapshot stays until you delete it. `spec.upgrade.keepSnapshot` of the `DevCluster` has the same effect.
+                type: boolean
               onFailureAfterCommit:
                 default: Stall
                 description: |-
@@ -431,7 +436,7 @@ spec:
                 nullable: true
                 properties:
                   cause:
-                    description: "The cause of the rollback. Known values: Cancelled, StepFailed, SoakFailed, FailedAfterCommit."
+                    description: "The cause of the rollback. Known values: Cancelled, StepFailed, SoakFailed, FailedAfterCommit, ClusterRestored."
                     maxLength: 63
                     type: string
                   message:
@@ -665,6 +670,8 @@ spec:
           rule: self.spec.clusterRef == oldSelf.spec.clusterRef
         - message: "spec.version cannot be changed: create another ClusterUpgrade"
           rule: self.spec.version == oldSelf.spec.version
+        - message: "spec.keepSnapshot cannot be set later, because the snapshot is taken first: create another ClusterUpgrade"
+          rule: "!has(self.spec.keepSnapshot) || !self.spec.keepSnapshot || has(oldSelf.spec.keepSnapshot) && oldSelf.spec.keepSnapshot"
         - message: "spec.dryRun cannot be changed: create another ClusterUpgrade"
           rule: self.spec.dryRun == oldSelf.spec.dryRun
     served: true

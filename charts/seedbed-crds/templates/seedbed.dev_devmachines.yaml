@@ -113,15 +113,17 @@ spec:
                   processors and memory.
                 properties:
                   cpus:
-                    description: The number of virtual CPUs.
+                    default: 2
+                    description: The number of virtual CPUs. Defaults to 2.
                     format: int32
                     maximum: 64.0
                     minimum: 1.0
                     type: integer
                   disk:
+                    default: 20Gi
                     description: |-
-                      The size of the root disk, as a quantity such as `20Gi`. The guest image grows to this size at the
-                      first boot. The host only stores what the guest writes.
+                      The size of the root disk, as a quantity. The guest image grows to this size at the
+                      first boot. The host only stores what the guest writes. Defaults to `20Gi`.
                     maxLength: 20
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -171,7 +173,8 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                   memory:
-                    description: The amount of memory, as a quantity such as `3Gi`.
+                    default: 3Gi
+                    description: The amount of memory, as a quantity. Defaults to `3Gi`.
                     maxLength: 20
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -180,10 +183,6 @@ spec:
                         3221225472
                       rule: >-
                         string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
-                required:
-                - cpus
-                - disk
-                - memory
                 type: object
               network:
                 default: Connected
@@ -234,6 +233,86 @@ spec:
                 - ControlPlane
                 - Worker
                 type: string
+              source:
+                description: >-
+                  The disks with which a restore or a clone creates the machine. Absent if it
+                  starts with the guest image.
+                nullable: true
+                properties:
+                  addressIndex:
+                    description: The position of the machine's address in the node CIDR.
+                    minimum: 0.0
+                    type: integer
+                  controlPlaneCount:
+                    description: The number of control planes in the snapshot.
+                    minimum: 0.0
+                    type: integer
+                  endpoint:
+                    description: The name or the address of the API server that they name.
+                    maxLength: 253
+                    type: string
+                  etcdAddressIndex:
+                    description: >-
+                      The position of the address of the control plane from whose data etcd is
+                      rebuilt.
+                    minimum: 0.0
+                    type: integer
+                  ingressDomain:
+                    description: The DNS domain that Ingresses name.
+                    maxLength: 253
+                    type: string
+                  machineUID:
+                    description: The UID of the `DevMachine` that had the disks.
+                    maxLength: 64
+                    type: string
+                  nodeCIDR:
+                    description: The node CIDR that the files on the disks name.
+                    maxLength: 64
+                    type: string
+                  nodeName:
+                    description: The name of the node.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                  providerID:
+                    description: The provider ID of the node.
+                    maxLength: 320
+                    type: string
+                  restoreUID:
+                    description: >-
+                      The UID of the `ClusterRestore` that created the machine. Absent in a clone
+                      that was not restored.
+                    maxLength: 64
+                    nullable: true
+                    type: string
+                  snapshotRef:
+                    description: The `ClusterSnapshot`.
+                    properties:
+                      name:
+                        description: The name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  snapshotUID:
+                    description: The UID of the `ClusterSnapshot`.
+                    maxLength: 64
+                    type: string
+                required:
+                - addressIndex
+                - controlPlaneCount
+                - endpoint
+                - etcdAddressIndex
+                - ingressDomain
+                - machineUID
+                - nodeCIDR
+                - nodeName
+                - providerID
+                - snapshotRef
+                - snapshotUID
+                type: object
               templateHash:
                 description: A hash of the settings with which the machine is created.
                 maxLength: 64
@@ -562,6 +641,10 @@ spec:
             has(oldSelf.spec.poolRef) && (!has(self.spec.poolRef) || self.spec.poolRef ==
             oldSelf.spec.poolRef) && has(self.spec.releaseRef) == has(oldSelf.spec.releaseRef) &&
             (!has(self.spec.releaseRef) || self.spec.releaseRef == oldSelf.spec.releaseRef)
+        - message: "spec.source of a DevMachine cannot be added: create a ClusterRestore"
+          rule: "!has(self.spec.source) || has(oldSelf.spec.source)"
+        - message: "spec.source of a DevMachine cannot be changed: create a ClusterRestore"
+          rule: "!has(oldSelf.spec.source) || has(self.spec.source) && self.spec.source == oldSelf.spec.source"
     served: true
     storage: true
     subresources:

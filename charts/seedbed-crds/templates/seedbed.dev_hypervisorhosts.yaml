@@ -253,6 +253,25 @@ spec:
                     - qemu
                     - lxc
                     type: string
+                  routed:
+                    description: |-
+                      Makes the machines of new clusters reachable from other computers, which an operator on another computer needs. If unset,
+                      their networks use NAT, and only the host reaches them. Existing clusters keep their networks.
+                    nullable: true
+                    properties:
+                      interface:
+                        description: |-
+                          The network interface of the host, such as `eth0`. Packets from and to machines pass only this one, so that the host keeps
+                          its clusters apart.
+                        maxLength: 15
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the name of a network interface, such as eth0
+                          rule: self.matches('^[A-Za-z0-9][-A-Za-z0-9_.]*$')
+                    required:
+                    - interface
+                    type: object
                   storagePool:
                     description: >-
                       The name of the storage pool for volumes. The pool must exist, be active, and
@@ -633,6 +652,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              diskCopies:
+                description: |-
+                  How the disks of machines are copied: `Overlay` for virtual machines, `Reflink` for container machines in a storage pool
+                  that has reflinks, and otherwise `Full`. With `Full`, a cluster pauses until its snapshot is complete.
+                nullable: true
+                type: string
               hypervisorVersion:
                 description: The hypervisor and its management daemon, with their versions.
                 nullable: true

@@ -7,15 +7,23 @@ metadata:
     app.kubernetes.io/name: seedbed-operator
     app.kubernetes.io/part-of: seedbed
 rules:
-  # The operator uses `patch` only for metadata.finalizers and never writes the spec of these objects. RBAC cannot express that: finalizers
+  # The operator uses `patch` only for finalizers and annotations, and never writes the spec of these objects. RBAC cannot express that: finalizers
   # have no subresource of their own that can be written (only admission checks `/finalizers` below).
   - apiGroups: [seedbed.dev]
-    resources: [devclusters, nodepools]
+    resources: [devclusters, nodepools, clusterrestores]
     verbs: [get, list, watch, patch]
+  # For spec.expireAfter.
+  - apiGroups: [seedbed.dev]
+    resources: [devclusters]
+    verbs: [delete]
   # The operator creates an upgrade when the version of a DevCluster changes. Users can create upgrades too.
   - apiGroups: [seedbed.dev]
     resources: [clusterupgrades]
     verbs: [get, list, watch, create, patch, delete]
+  # Upgrades and restores take snapshots, which only users delete.
+  - apiGroups: [seedbed.dev]
+    resources: [clustersnapshots]
+    verbs: [get, list, watch, create, patch]
   # Only the operator creates and deletes machines. It patches their finalizers and annotations.
   - apiGroups: [seedbed.dev]
     resources: [devmachines]
@@ -31,10 +39,18 @@ rules:
       - hypervisorhosts/status
       - kubernetesreleases/status
       - clusterupgrades/status
+      - clustersnapshots/status
+      - clusterrestores/status
     verbs: [get, update, patch]
   # The admission plugin OwnerReferencesPermissionEnforcement requires this for owner references that block the deletion of the owner.
   - apiGroups: [seedbed.dev]
-    resources: [devclusters/finalizers, nodepools/finalizers, devmachines/finalizers, clusterupgrades/finalizers]
+    resources:
+      - devclusters/finalizers
+      - nodepools/finalizers
+      - devmachines/finalizers
+      - clusterupgrades/finalizers
+      - clustersnapshots/finalizers
+      - clusterrestores/finalizers
     verbs: [update]
   # Keys and kubeconfigs of the clusters, and Secrets that a spec refers to for file contents. The operator reads them by name and never lists
   # or watches Secrets. RBAC cannot limit the rule to names that are not known in advance.
@@ -63,4 +79,6 @@ rules:
       - hypervisorhosts.seedbed.dev
       - kubernetesreleases.seedbed.dev
       - clusterupgrades.seedbed.dev
+      - clustersnapshots.seedbed.dev
+      - clusterrestores.seedbed.dev
     verbs: [get]

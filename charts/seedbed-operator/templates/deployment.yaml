@@ -44,6 +44,9 @@ spec:
             - --concurrency={{ .Values.concurrency }}
             - --lease-namespace={{ .Release.Namespace }}
             - --identity=$(POD_NAME)
+            {{- with (.Values.argocd).namespace }}
+            - --argocd-namespace={{ . }}
+            {{- end }}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

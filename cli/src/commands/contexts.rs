@@ -94,6 +94,65 @@ pub(super) async fn refresh(
     )
 }
 
+/// Adds the context of a cluster and selects it. Returns what the user has to know about that.
+pub(super) async fn select(
+    seed: &SeedCluster,
+    cluster: &Key,
+    file: Option<&Path>,
+    console: &Console,
+) -> Result<String, Error> {
+    let (usual, other) = (cluster.context(), cluster.qualified());
+    let Some(instance) = &seed.instance else {
+        let Some(file) = user_kubeconfig::path(file) else {
+            return Ok("`kubectl seedbed contexts --kubeconfig FILE` adds it".to_owned());
+        };
+        let wanted = children(&seed.in_all_namespaces(), &[], console).await;
+        // The user may be limited to one namespace.
+        let wanted =
+            if wanted.is_ok() { wanted } else { children(&seed.in_own_namespace(), &[], console).await }?;
+        let name = if wanted.iter().any(|access| access.context == other) { other } else { usual };
+        let names = write(
+            &Contexts { seed: &seed.address, wanted: &wanted, select: Some(&name) },
+            &file,
+            Some(console),
+        )?;
+        return Ok(if names.contains(&name) {
+            format!("selected {name}")
+        } else {
+            "selected none".to_owned()
+        });
+    };
+    refresh(seed, ContextSelection::Keep, console, false).await?;
+    let name = if kubeconfig::read_contexts(instance)?.contains(&other) { other } else { usual };
+    let names = refresh(seed, ContextSelection::Set(&name), console, true).await?;
+    let is_used = std::env::var_os("KUBECONFIG").is_some_and(|paths| {
+        std::env::split_paths(&paths).any(|path| Instance::of_kubeconfig(&path).is_some())
+    });
+    Ok(match linked_file(instance).map(|_| name_for_user(instance, &name)) {
+        Some(linked) if !is_used && names.contains(&linked) => format!("selected {linked}"),
+        _ if is_used => format!("selected {name}"),
+        _ => format!("selected {name}, after: export KUBECONFIG={}", instance.kubeconfig().display()),
+    })
+}
+
+/// Removes the contexts of clusters that no longer exist.
+pub(super) async fn remove_deleted(
+    seed: &SeedCluster,
+    file: Option<&Path>,
+    console: &Console,
+) -> Result<(), Error> {
+    let file = user_kubeconfig::path(file).filter(|_| seed.instance.is_none());
+    let has_contexts = |file: &PathBuf| {
+        fs::read_to_string(file).is_ok_and(|text| text.contains(&format!("@seedbed/{}", seed.address)))
+    };
+    let Some(file) = file.filter(has_contexts) else {
+        return refresh(seed, ContextSelection::Keep, console, false).await.map(drop);
+    };
+    // Without the list of all namespaces, nothing shows which contexts are stale.
+    let Ok(wanted) = children(&seed.in_all_namespaces(), &[], console).await else { return Ok(()) };
+    write(&Contexts { seed: &seed.address, wanted: &wanted, select: None }, &file, None).map(drop)
+}
+
 /// Returns the name of a context in the user's kubeconfig, which can have those of several instances.
 pub(super) fn name_for_user(instance: &Instance, context: &str) -> String {
     if instance.name() == DEFAULT_NAME { context.to_owned() } else { format!("{instance}-{context}") }

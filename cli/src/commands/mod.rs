@@ -2,24 +2,34 @@
 
 mod addon;
 mod approve;
+mod changes;
 mod check;
+mod cluster;
 mod completion;
 mod contexts;
 mod doctor;
 mod down;
+mod gitops;
+mod host;
 mod image;
 mod node;
 mod publish_names;
+mod publish_ports;
+mod release;
 mod serve_registry;
 mod shell;
+mod snapshot;
 mod status;
+mod support_bundle;
 mod trust;
 mod up;
+mod upgrade;
+mod versions;
 
 use std::process::ExitCode;
 
 use crate::{
-    args::{AddonCommand, Cli, Command},
+    args::{AddonCommand, Cli, Command, GitOpsCommand, HostCommand},
     console::Console,
     error::Error,
     privileges::become_root,
@@ -40,7 +50,7 @@ pub(crate) async fn run(cli: &Cli, console: &Console) -> Result<ExitCode, Error>
     match &cli.command {
         Command::Up(args) => up::up(&instance, args, target.kubeconfig.as_deref(), console).await?,
         Command::Start => instance.start(&mut console.clone())?,
-        Command::Stop => instance.stop(&mut console.clone())?,
+        Command::Stop { force } => instance.stop(*force, &mut console.clone())?,
         Command::Down(args) => down::down(&instance, args, console)?,
         Command::Doctor(args) => return doctor::doctor(&instance, args, console),
         Command::Shell => return shell::shell(&instance, console).await,
@@ -51,14 +61,25 @@ pub(crate) async fn run(cli: &Cli, console: &Console) -> Result<ExitCode, Error>
             contexts::contexts(&seed().await?, args, target.kubeconfig.as_deref(), console).await?;
         }
         Command::Approve(args) => approve::approve(&seed().await?, args, console).await?,
-        Command::Node(command) => node::node(&seed().await?, command, console).await?,
+        Command::Cluster(command) => cluster::cluster(target, command, console).await?,
+        Command::Upgrade(command) => upgrade::upgrade(&seed().await?, command, console).await?,
+        Command::SupportBundle { cluster, file } => {
+            support_bundle::support_bundle(&seed().await?, cluster.as_deref(), file.as_deref(), console)
+                .await?;
+        }
+        Command::Snapshot(command) => snapshot::snapshot(&seed().await?, command, console).await?,
+        Command::Node(command) => return node::node(&seed().await?, command, console).await,
         Command::Image(command) => image::image(&instance, command, console).await?,
         Command::Addon(AddonCommand::Load { names }) => addon::load(&instance, names, console).await?,
+        Command::Gitops(GitOpsCommand::Init { dir, url }) => gitops::init(dir, url.as_deref(), console)?,
+        Command::Host(HostCommand::Setup(args)) => host::setup(args, console)?,
+        Command::Release(command) => release::release(&instance, command, console).await?,
         Command::Trust(args) => trust::trust(&instance, args, console).await?,
         Command::Completion { shell } => completion::print_script(*shell),
-        Command::Complete { words } => completion::print_candidates(words, console),
+        Command::Complete { words } => completion::print_candidates(target, words, console).await,
         Command::Supervise => seedbed_seed::supervise(&instance)?,
         Command::ServeRegistry => serve_registry::serve_registry(&instance).await?,
+        Command::PublishPorts => publish_ports::publish_ports(&instance, console).await?,
         Command::PublishNames => publish_names::publish_names(&instance, console).await?,
     }
     Ok(ExitCode::SUCCESS)

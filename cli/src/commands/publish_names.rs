@@ -5,51 +5,27 @@
 
 use std::{
     collections::BTreeMap,
-    fmt::Debug,
     net::{IpAddr, Ipv4Addr},
     time::Duration,
 };
 
-use futures::{
-    StreamExt as _,
-    stream::{LocalBoxStream, select_all},
-};
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::{
-    Api, Client, Resource,
-    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, WatchParams},
+    Api, Client,
+    api::{ApiResource, DynamicObject, GroupVersionKind},
 };
 use seedbed_crds::{DevCluster, DevMachine, MachineAddressType};
 use seedbed_seed::{Instance, dns};
-use serde::de::DeserializeOwned;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
+use super::changes::Changes;
 use crate::{console::Console, error::Error, objects::Key, seed_cluster::SeedCluster};
 
-/// The least time between two updates. A cluster that starts changes many times a second.
-const MIN_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest time between two updates, in which a cluster that did not answer may have come back.
 const MAX_INTERVAL: Duration = Duration::from_mins(1);
 const CHILD_TIMEOUT: Duration = Duration::from_secs(10);
 
 type Names = BTreeMap<String, Ipv4Addr>;
-
-/// Watches that report the next change of what was listed.
-#[derive(Default)]
-struct Changes(Vec<LocalBoxStream<'static, ()>>);
-
-impl Changes {
-    async fn list<K>(&mut self, api: Api<K>) -> Result<Vec<K>, kube::Error>
-    where
-        K: Resource + Clone + Debug + DeserializeOwned + 'static,
-    {
-        let list = api.list(&ListParams::default()).await?;
-        let version = list.metadata.resource_version.unwrap_or_default();
-        let watch = api.watch(&WatchParams::default().disable_bookmarks(), &version).await?;
-        self.0.push(watch.map(drop).boxed_local());
-        Ok(list.items)
-    }
-}
 
 /// Runs until the supervisor stops it.
 pub(super) async fn publish_names(instance: &Instance, console: &Console) -> Result<(), Error> {
@@ -60,8 +36,7 @@ pub(super) async fn publish_names(instance: &Instance, console: &Console) -> Res
         if let Err(error) = update(&seed, instance, &mut routes, &mut changes).await {
             console.print_error(&error.to_string());
         }
-        let _ = timeout(MAX_INTERVAL, select_all(changes.0).next()).await;
-        sleep(MIN_INTERVAL).await;
+        changes.next(MAX_INTERVAL).await;
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) async fn serve_registry(instance: &Instance) -> Result<(), Error> {
     serve.await.map_err(Error::run(&format!("the gateway on {}", settings.registry_gateway())))
 }
 
-fn router(registry: SocketAddr) -> Router {
+pub(super) fn router(registry: SocketAddr) -> Router {
     let client = Client::builder(TokioExecutor::new()).build_http();
     // `get` includes HEAD, and refuses all other methods.
     Router::new().fallback(get(read)).with_state((client, registry))

@@ -60,7 +60,7 @@ fn search_path(instance: &Instance) -> OsString {
     path
 }
 
-fn run_to_end(command: &mut Command) -> Result<ExitCode, Error> {
+pub(super) fn run_to_end(command: &mut Command) -> Result<ExitCode, Error> {
     let status = command.status().map_err(Error::run(&command.get_program().to_string_lossy()))?;
     // Like a shell, report a signal as 128 plus its number.
     let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1);

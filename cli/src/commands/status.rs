@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use comfy_table::presets::NOTHING;
 use http::{Request, header::ACCEPT};
 use k8s_openapi::NamespaceResourceScope;
 use kube::{Resource, core::PartialObjectMeta};
@@ -12,7 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::contexts;
-use crate::{args::Target, console::Console, error::Error, seed_cluster::SeedCluster};
+use crate::{args::Target, console::Console, error::Error, output, seed_cluster::SeedCluster};
 
 /// Shows the processes of the instance, and the clusters. The exit code is 0 if the seed cluster runs.
 pub(super) async fn status(target: &Target, console: &Console) -> Result<ExitCode, Error> {
@@ -22,9 +21,9 @@ pub(super) async fn status(target: &Target, console: &Console) -> Result<ExitCod
     let seed = SeedCluster::select(target).await?;
     contexts::refresh(&seed, ContextSelection::Keep, console, false).await?;
     let tables = [
-        table::<DevCluster>(&seed).await?,
-        table::<NodePool>(&seed).await?,
-        table::<DevMachine>(&seed).await?,
+        table::<DevCluster>(&seed, true).await?,
+        table::<NodePool>(&seed, true).await?,
+        table::<DevMachine>(&seed, true).await?,
     ];
     for table in tables.into_iter().flatten() {
         console.print(&format!("\n{table}"));
@@ -43,6 +42,9 @@ fn show_instance(instance: &Instance, console: &Console) -> Result<bool, Error> 
     console.print(&format!("libvirt     {} ({})", settings.libvirt_uri(), settings.mode));
     console.print(&format!("addresses   {}", settings.node_address_range()));
     console.print(&format!("kubeconfig  {}", instance.kubeconfig().display()));
+    for (name, url) in instance.web_pages(&settings) {
+        console.print(&format!("{name:<11} {url}"));
+    }
     for (name, pid) in &processes {
         console.print(&format!("process     {name} ({pid}), log {}", instance.log(name).display()));
     }
@@ -74,7 +76,7 @@ struct Row {
 }
 
 /// Returns the table of a kind, or `None` if it has no objects.
-async fn table<K>(seed: &SeedCluster) -> Result<Option<String>, Error>
+pub(super) async fn table<K>(seed: &SeedCluster, names_kind: bool) -> Result<Option<String>, Error>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
 {
@@ -88,23 +90,18 @@ where
         let cells = cells.into_iter().zip(&columns).filter(|(_, column)| column.priority == 0);
         [namespace].into_iter().chain(cells.map(|(cell, _)| cell)).collect::<Vec<_>>()
     };
-    let mut table = comfy_table::Table::new();
-    table.load_style(NOTHING);
-    table.add_row(shown(
+    let mut table = vec![shown(
         "NAMESPACE".to_owned(),
         columns.iter().map(|column| column.name.to_uppercase()).collect(),
-    ));
+    )];
     for row in rows {
         let mut cells: Vec<String> = row.cells.into_iter().map(text_of).collect();
-        if let Some(name) = cells.first_mut() {
+        if let Some(name) = cells.first_mut().filter(|_| names_kind) {
             *name = format!("{}/{name}", K::kind(&()).to_lowercase());
         }
-        table.add_row(shown(row.object.metadata.namespace.unwrap_or_default(), cells));
+        table.push(shown(row.object.metadata.namespace.unwrap_or_default(), cells));
     }
-    for column in table.column_iter_mut() {
-        column.set_padding((0, 3));
-    }
-    Ok(Some(table.trim_fmt()))
+    Ok(Some(output::table(table)))
 }
 
 fn text_of(cell: Value) -> String {

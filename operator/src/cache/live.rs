@@ -2,11 +2,16 @@
 
 use std::fmt::Debug;
 
+use kube::ResourceExt;
+use kube::api::ListParams;
 use kube::core::{NamespaceResourceScope, ObjectMeta};
 use kube::{Api, Client, Resource};
+use seedbed_crds::{DevCluster, DevMachine};
+use seedbed_planner::names::CLUSTER_LABEL;
 use serde::de::DeserializeOwned;
 
 use crate::error::ReconcileError;
+use crate::kube_ext::metadata::cluster_uid;
 
 /// Reads the metadata of an object from the API server. Returns none if the object does not exist.
 pub async fn metadata<K>(
@@ -22,4 +27,22 @@ where
         .await
         .map_err(|e| ReconcileError::api(format!("{} {namespace}/{name}: get", K::kind(&())), e))?;
     Ok(found.map(|found| found.metadata))
+}
+
+/// Reads all objects of a kind in the namespace from the API server.
+pub async fn list<K>(client: &Client, namespace: &str, params: &ListParams) -> Result<Vec<K>, ReconcileError>
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()> + Clone + DeserializeOwned + Debug,
+{
+    let found = Api::<K>::namespaced(client.clone(), namespace).list(params).await;
+    Ok(found.map_err(|e| ReconcileError::api(format!("{}s in {namespace}: list", K::kind(&())), e))?.items)
+}
+
+/// Reads the machines that the cluster owns from the API server.
+pub async fn machines(client: &Client, cluster: &DevCluster) -> Result<Vec<DevMachine>, ReconcileError> {
+    let params = ListParams::default().labels(&format!("{CLUSTER_LABEL}={}", cluster.name_any()));
+    let mut machines: Vec<DevMachine> =
+        list(client, &cluster.namespace().unwrap_or_default(), &params).await?;
+    machines.retain(|machine| cluster_uid(machine) == cluster.metadata.uid.as_deref());
+    Ok(machines)
 }

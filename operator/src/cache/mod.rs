@@ -12,14 +12,15 @@ use kube::core::DeserializeGuard;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Client, Resource, ResourceExt};
 use seedbed_crds::{
-    ClusterUpgrade, DevCluster, DevMachine, HypervisorHost, KubernetesRelease, LocalReference, NodePool,
+    ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine, HypervisorHost,
+    KubernetesRelease, LocalReference, NodePool,
 };
 use watch::SharedWatch;
 
 use crate::error::{ReconcileError, StepKind};
 use crate::health::Health;
 use crate::kube_ext::metadata;
-use crate::resources::{release, upgrade};
+use crate::resources::{cluster, release, restore, snapshot, upgrade};
 
 pub struct SharedWatches {
     pub clusters: SharedWatch<DevCluster>,
@@ -29,6 +30,8 @@ pub struct SharedWatches {
     pub releases: SharedWatch<KubernetesRelease>,
     /// All upgrades, by their cluster and the version of their target.
     pub upgrades: SharedWatch<ClusterUpgrade>,
+    pub snapshots: SharedWatch<ClusterSnapshot>,
+    pub restores: SharedWatch<ClusterRestore>,
 }
 
 impl SharedWatches {
@@ -44,6 +47,12 @@ impl SharedWatches {
         let (hosts, watch_hosts) = SharedWatch::new(client, |_| Vec::new());
         let (releases, watch_releases) = SharedWatch::new(client, |_| Vec::new());
         let (upgrades, watch_upgrades) = SharedWatch::new(client, upgrade_index_keys);
+        let (snapshots, watch_snapshots) = SharedWatch::new(client, |snapshot: &ClusterSnapshot| {
+            Vec::from_iter(snapshot::host(snapshot).map(host_key))
+        });
+        let (restores, watch_restores) = SharedWatch::new(client, |restore: &ClusterRestore| {
+            vec![cluster_key(&metadata::namespace(restore), &restore.spec.cluster_ref.name)]
+        });
         let run = async {
             futures::join!(
                 watch_clusters,
@@ -52,9 +61,11 @@ impl SharedWatches {
                 watch_hosts,
                 watch_releases,
                 watch_upgrades,
+                watch_snapshots,
+                watch_restores,
             );
         };
-        (Self { clusters, pools, machines, hosts, releases, upgrades }, run)
+        (Self { clusters, pools, machines, hosts, releases, upgrades, snapshots, restores }, run)
     }
 }
 
@@ -79,6 +90,10 @@ pub struct ObjectCaches {
     pub hosts: Store<DeserializeGuard<HypervisorHost>>,
     pub releases: Store<DeserializeGuard<KubernetesRelease>>,
     pub upgrades: Store<DeserializeGuard<ClusterUpgrade>>,
+    pub snapshots: Store<DeserializeGuard<ClusterSnapshot>>,
+    pub restores: Store<DeserializeGuard<ClusterRestore>>,
+    pub snapshot_index: Index,
+    pub restore_index: Index,
     pub cluster_index: Index,
     pub pool_index: Index,
     pub machine_index: Index,
@@ -97,6 +112,10 @@ impl ObjectCaches {
             hosts: watches.hosts.store(),
             releases: watches.releases.store(),
             upgrades: watches.upgrades.store(),
+            snapshots: watches.snapshots.store(),
+            restores: watches.restores.store(),
+            snapshot_index: watches.snapshots.index(),
+            restore_index: watches.restores.index(),
             cluster_index: watches.clusters.index(),
             pool_index: watches.pools.index(),
             machine_index: watches.machines.index(),
@@ -115,6 +134,11 @@ impl ObjectCaches {
             .map_err(|e| ReconcileError::step(StepKind::Cache, e))
     }
 
+    /// Returns true if every cache has its first list.
+    pub fn is_synced(&self) -> bool {
+        *self.synced.borrow()
+    }
+
     /// Waits for the first list of every cache, reports it to `health`, and wakes all callers of
     /// [`Self::wait_for_sync`]. Only this function waits for the stores, because a store wakes only one of
     /// its waiting tasks.
@@ -127,6 +151,8 @@ impl ObjectCaches {
             ("hypervisorhost", self.hosts.wait_until_ready().await.is_ok()),
             ("kubernetesrelease", self.releases.wait_until_ready().await.is_ok()),
             ("clusterupgrade", self.upgrades.wait_until_ready().await.is_ok()),
+            ("clustersnapshot", self.snapshots.wait_until_ready().await.is_ok()),
+            ("clusterrestore", self.restores.wait_until_ready().await.is_ok()),
         ] {
             health.set_synced(kind, ready);
             all &= ready;
@@ -155,6 +181,12 @@ impl ObjectCaches {
         self.machines
             .get(&reference)
             .is_some_and(|machine| machine.0.as_ref().is_ok_and(|m| m.spec.host_ref.name == host))
+    }
+
+    /// Returns true unless the machine's cluster is hibernated.
+    pub fn holds_memory(&self, machine: &DevMachine) -> bool {
+        let reference = ObjectRef::new(&machine.spec.cluster_ref.name).within(&metadata::namespace(machine));
+        !self.clusters.get(&reference).is_some_and(|found| found.0.as_ref().is_ok_and(cluster::is_hibernated))
     }
 
     pub fn pool(&self, namespace: &str, name: &str) -> Option<NodePool> {
@@ -229,16 +261,17 @@ impl ObjectCaches {
         names.filter_map(|(namespace, name)| self.pool(&namespace, &name)).collect()
     }
 
-    /// Returns the names of the machines in those pools of the cluster that match `filter`, each with the
+    /// Returns the names of the nodes in those pools of the cluster that match `filter`, each with the
     /// name of its pool.
-    pub fn machines_by_pool(
+    pub fn nodes_by_pool(
         &self,
         cluster: &DevCluster,
         filter: impl Fn(&NodePool) -> bool,
     ) -> BTreeMap<String, String> {
         let mut pools = self.pools_of_cluster(cluster);
         pools.retain(filter);
-        let names_of = |pool: &NodePool| self.machines_of_pool(pool).into_iter().map(|m| m.name_any());
+        let names_of =
+            |pool: &NodePool| self.machines_of_pool(pool).into_iter().map(|m| m.node_name().to_owned());
         pools.iter().flat_map(|pool| names_of(pool).map(|machine| (machine, pool.name_any()))).collect()
     }
 
@@ -260,6 +293,29 @@ impl ObjectCaches {
     pub fn active_upgrade(&self, cluster: &DevCluster) -> Option<ClusterUpgrade> {
         self.upgrades_of(&metadata::namespace(cluster), &metadata::name(cluster))
             .find(|found| upgrade::is_active(found, &metadata::uid(cluster)))
+    }
+
+    pub fn snapshot(&self, namespace: &str, name: &str) -> Option<ClusterSnapshot> {
+        find(&self.snapshots, Some(namespace), name)
+    }
+
+    /// Returns the bytes that all snapshots on the host count for.
+    pub fn snapshot_bytes(&self, host: &str) -> u64 {
+        let names = self.snapshot_index.get(&host_key(host)).into_iter();
+        names.filter_map(|(namespace, name)| snapshot::size_bytes(&self.snapshot(&namespace, &name)?)).sum()
+    }
+
+    pub fn restores_of(&self, cluster: &DevCluster) -> impl Iterator<Item = ClusterRestore> + use<'_> {
+        let key = cluster_key(&metadata::namespace(cluster), &metadata::name(cluster));
+        let names = self.restore_index.get(&key).into_iter();
+        names.filter_map(|(namespace, name)| find(&self.restores, Some(&namespace), &name))
+    }
+
+    /// Returns the cluster's restore that has started and not ended, as far as the cache knows.
+    pub fn active_restore(&self, cluster: &DevCluster) -> Option<ClusterRestore> {
+        self.restores_of(cluster).find(|found| {
+            restore::stage(found).is_some() && restore::started_on(found) == cluster.metadata.uid.as_deref()
+        })
     }
 }
 

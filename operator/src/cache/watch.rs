@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::fmt::Debug;
 use std::future::Future;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
@@ -21,6 +22,9 @@ use crate::cache::index::Index;
 use crate::cache::relist::Relist;
 use crate::kube_ext::response::api_message;
 use crate::runtime::broadcaster::Broadcaster;
+
+/// The number of objects in a page of the first list. With its managed fields, each takes about 40 kB until the page is read.
+const PAGE_SIZE: u32 = 50;
 
 /// The watch of one kind, with its cache and index.
 pub struct SharedWatch<K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static> {
@@ -41,7 +45,10 @@ where
     ) -> (Self, impl Future<Output = ()> + Send + use<K>) {
         let writer = Writer::<DeserializeGuard<K>>::default();
         let (store, changes) = (writer.as_reader(), Broadcaster::default());
-        let watch = watcher(Api::<DeserializeGuard<K>>::all(client.clone()), watcher::Config::default());
+        let watch = watcher(
+            Api::<DeserializeGuard<K>>::all(client.clone()),
+            watcher::Config::default().page_size(PAGE_SIZE),
+        );
         let publisher: Broadcaster<Arc<DeserializeGuard<K>>> = changes.clone();
         let index = Index::default();
         let updated = index.clone();
@@ -81,6 +88,14 @@ where
         Controller::for_shared_stream(self.changes.subscribe(), self.store())
     }
 
+    /// Like [`Self::controller`], but only for changes of what `predicate` returns.
+    pub fn controller_by<P: Debug + 'static>(
+        &self,
+        predicate: fn(&K) -> P,
+    ) -> Controller<DeserializeGuard<K>> {
+        Controller::for_shared_stream(self.changed_by(predicate), self.store())
+    }
+
     /// Maps each change of an object to the objects of another kind that it concerns.
     pub fn map_to<T, F, I>(
         &self,
@@ -102,7 +117,7 @@ where
         map: F,
     ) -> impl Stream<Item = ObjectRef<DeserializeGuard<T>>> + Send + use<K, P, T, F, I>
     where
-        P: PartialEq + Send + 'static,
+        P: Debug + 'static,
         T: Resource<DynamicType = ()> + Send + 'static,
         F: Fn(&DeserializeGuard<K>) -> I + Send + 'static,
         I: IntoIterator<Item = ObjectRef<DeserializeGuard<T>>> + Send,
@@ -123,24 +138,32 @@ where
 
     /// Returns each object that was created or deleted, or for which `predicate` returns another value than
     /// before.
-    pub fn changed_by<P: PartialEq + Send + 'static>(
+    pub fn changed_by<P: Debug + 'static>(
         &self,
         predicate: fn(&K) -> P,
     ) -> impl Stream<Item = Arc<DeserializeGuard<K>>> + Send + use<K, P> {
         let store = self.store();
-        let mut known: HashMap<ObjectRef<DeserializeGuard<K>>, P> = HashMap::new();
+        // Each subscriber has an entry for each object, so only hashes are kept.
+        let mut known: HashMap<u64, u64> = HashMap::new();
         self.changes.subscribe().filter(move |object| {
             let reference = ObjectRef::from_obj(object.as_ref());
             // The cache already contains the change: an object that it lacks is deleted.
-            let current = store.get(&reference).and_then(|found| found.0.as_ref().ok().map(predicate));
-            let changed = known.get(&reference) != current.as_ref() || current.is_none();
-            match current {
-                Some(current) => known.insert(reference, current),
-                None => known.remove(&reference),
+            let current =
+                store.get(&reference).and_then(|found| Some(hash_of(&predicate(found.0.as_ref().ok()?))));
+            let key = hash_of(&(&reference.namespace, &reference.name));
+            let before = match current {
+                Some(current) => known.insert(key, current),
+                None => known.remove(&key),
             };
+            let changed = current.is_none() || before != current;
             futures::future::ready(changed)
         })
     }
+}
+
+/// Hashes the `Debug` output, because the types of `k8s-openapi` do not implement `Hash`.
+fn hash_of(value: &impl Debug) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(format!("{value:?}"))
 }
 
 /// Removes the managed fields: the operator never reads them, and they are the largest part of many objects.

@@ -1,13 +1,13 @@
 //! Caches one client and one set of watches for each child cluster.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::BoxStream;
-use kube::Client;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -16,6 +16,7 @@ use crate::child::watch::{ClusterWatcher, WatchState};
 use crate::child::{
     ChildCluster, ChildClusterError, ChildClusters, ClusterCredentials, ClusterKey, EtcdClient,
 };
+use crate::kube_ext::client::Connection;
 use crate::runtime::broadcaster::Broadcaster;
 use crate::runtime::ttl_cache::TtlCache;
 use crate::runtime::{Clock, Tasks};
@@ -24,38 +25,40 @@ use crate::runtime::{Clock, Tasks};
 /// reconcile that disconnects the cluster and then fails would run again at once, in spite of its backoff.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
-/// Creates a client of a child cluster.
+/// Creates a connection to a child cluster.
 type Connect =
-    Box<dyn Fn(&ClusterKey, &ClusterCredentials) -> Result<Client, ChildClusterError> + Send + Sync>;
+    Box<dyn Fn(&ClusterKey, &ClusterCredentials) -> Result<Connection, ChildClusterError> + Send + Sync>;
 
 /// One client and one set of watches for each child cluster, created on first use.
 pub struct ClusterCache {
     clock: Arc<dyn Clock>,
     tasks: Arc<dyn Tasks>,
     connect: Connect,
-    connections: Mutex<HashMap<ClusterKey, Connection>>,
+    connections: Mutex<HashMap<ClusterKey, Connected>>,
+    hasher: RandomState,
     recently_connected: TtlCache<()>,
     triggers: Broadcaster<ClusterKey>,
 }
 
-struct Connection {
-    credentials: ClusterCredentials,
+struct Connected {
+    /// The hash of the credentials.
+    credentials: u64,
     cluster: Arc<KubeChildCluster>,
     watcher: AbortHandle,
 }
 
-impl Drop for Connection {
+impl Drop for Connected {
     fn drop(&mut self) {
         self.watcher.abort();
     }
 }
 
 impl ClusterCache {
-    /// Creates an empty cache. The clients that `connect` returns must have a timeout.
+    /// Creates an empty cache. The connections that `connect` returns must have a timeout.
     pub fn new(
         clock: Arc<dyn Clock>,
         tasks: Arc<dyn Tasks>,
-        connect: impl Fn(&ClusterKey, &ClusterCredentials) -> Result<Client, ChildClusterError>
+        connect: impl Fn(&ClusterKey, &ClusterCredentials) -> Result<Connection, ChildClusterError>
         + Send
         + Sync
         + 'static,
@@ -65,6 +68,7 @@ impl ClusterCache {
             tasks,
             connect: Box::new(connect),
             connections: Mutex::default(),
+            hasher: RandomState::new(),
             recently_connected: TtlCache::with_ttl(RECONNECT_DELAY),
             triggers: Broadcaster::default(),
         }
@@ -74,13 +78,13 @@ impl ClusterCache {
         &self,
         key: &ClusterKey,
         credentials: &ClusterCredentials,
-    ) -> Result<Connection, ChildClusterError> {
-        let client = (self.connect)(key, credentials)?;
+    ) -> Result<Connected, ChildClusterError> {
+        let connection = (self.connect)(key, credentials)?;
         let state = Arc::new(Mutex::new(WatchState::default()));
         let resync = Arc::new(Notify::new());
         let watcher = ClusterWatcher {
             key: key.clone(),
-            client: client.clone(),
+            connection: connection.clone(),
             state: state.clone(),
             resync: resync.clone(),
             clock: self.clock.clone(),
@@ -89,12 +93,13 @@ impl ClusterCache {
         let (name, now) = (key.to_string(), self.clock.elapsed());
         let is_repeated = self.recently_connected.get(&name, now).is_some();
         self.recently_connected.insert(&name, (), now);
-        let (work, watcher) = abortable(async move {
+        // Without the box, the task below would have room for this future twice.
+        let (work, watcher) = abortable(Box::pin(async move {
             if is_repeated {
                 watcher.clock.sleep(RECONNECT_DELAY).await;
             }
             watcher.run().await;
-        });
+        }));
         self.tasks.spawn(
             "child-watch",
             Box::pin(async move {
@@ -102,8 +107,8 @@ impl ClusterCache {
                 let _ = work.await;
             }),
         );
-        let cluster = Arc::new(KubeChildCluster::new(key.clone(), client, state, resync));
-        Ok(Connection { credentials: credentials.clone(), cluster, watcher })
+        let cluster = Arc::new(KubeChildCluster::new(key.clone(), connection, state, resync));
+        Ok(Connected { credentials: self.hasher.hash_one(credentials), cluster, watcher })
     }
 }
 
@@ -114,7 +119,9 @@ impl ChildClusters for ClusterCache {
         credentials: &ClusterCredentials,
     ) -> Result<Arc<dyn ChildCluster>, ChildClusterError> {
         let mut connections = self.connections.lock();
-        if let Some(known) = connections.get(key).filter(|known| known.credentials == *credentials) {
+        if let Some(known) =
+            connections.get(key).filter(|known| known.credentials == self.hasher.hash_one(credentials))
+        {
             return Ok(known.cluster.clone());
         }
         let connection = self.connect(key, credentials)?;
@@ -129,7 +136,7 @@ impl ChildClusters for ClusterCache {
         members: &[(String, ClusterCredentials)],
     ) -> Result<EtcdClient, ChildClusterError> {
         let connect = |(address, credentials): &(String, ClusterCredentials)| {
-            Ok((address.clone(), (self.connect)(key, credentials)?))
+            Ok((address.clone(), (self.connect)(key, credentials)?.client()))
         };
         Ok(EtcdClient::new(key.clone(), members.iter().map(connect).collect::<Result<_, _>>()?))
     }
@@ -145,6 +152,7 @@ impl ChildClusters for ClusterCache {
 
 #[cfg(test)]
 mod tests {
+    use kube::Client;
     use kube::client::Body;
 
     use super::*;
@@ -154,7 +162,7 @@ mod tests {
     async fn reconcile_that_disconnects_does_not_trigger_itself_at_once() {
         let cache = ClusterCache::new(Arc::new(SystemClock::new()), Arc::new(TokioTasks), |_, _| {
             let refuse = |_| async { Err::<http::Response<Body>, _>(std::io::Error::other("refused")) };
-            Ok(Client::new(tower::service_fn(refuse), "default"))
+            Ok(Client::new(tower::service_fn(refuse), "default").into())
         });
         let key = ClusterKey { namespace: "default".into(), name: "demo".into() };
         let [endpoint, ca_pem, certificate_pem, key_pem] = Default::default();

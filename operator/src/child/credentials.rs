@@ -19,7 +19,7 @@ impl fmt::Display for ClusterKey {
 
 /// Address and administrator's credentials of a child cluster's API server. The `Debug` output contains no
 /// key.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct ClusterCredentials {
     /// URL of the API server, such as `https://10.64.0.10:6443`.
     pub endpoint: String,

@@ -1,5 +1,6 @@
 //! A child cluster behind a real API server.
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Node};
 use kube::config::AuthInfo;
-use kube::{Api, Client, Config};
+use kube::{Api, Config};
 use parking_lot::{Mutex, MutexGuard};
 use seedbed_crds::{HttpGetCheck, RequestCounts};
 use seedbed_pki::IssuedCertificate;
@@ -24,17 +25,18 @@ use x509_parser::pem::Pem;
 
 use crate::child::watch::WatchState;
 use crate::child::{
-    ApiServerVersion, CachedState, CheckJobStatus, ChildCluster, ChildClusterError, ClusterCredentials,
-    ClusterKey, EvictionResult, ExistingAddonJob, IngressCertificate, JobRef, JobRequest, NodeSettings,
-    PodRef, ServingRequest, addons, api_server_version, checks, ingress_certificate, inspection, jobs,
-    node_requests, pod_problems, pods, serving_certificates, token, workloads,
+    ApiServerVersion, ArgoCdToken, CachedState, CheckJobStatus, ChildCluster, ChildClusterError,
+    ClusterCredentials, ClusterKey, EvictionResult, ExistingAddonJob, IngressCertificate, JobRef, JobRequest,
+    NodeSettings, PodRef, ServingRequest, addons, api_server_version, argocd_account, checks,
+    ingress_certificate, inspection, jobs, node_requests, pod_problems, pod_states, pods,
+    serving_certificates, token, workloads,
 };
-use crate::kube_ext::client;
+use crate::kube_ext::client::{self, Connection};
 
-/// A child cluster with its client and the state of its watches.
+/// A child cluster with its connection and the state of its watches.
 pub(super) struct KubeChildCluster {
     key: ClusterKey,
-    client: Client,
+    connection: Connection,
     state: Arc<Mutex<WatchState>>,
     resync: Arc<Notify>,
 }
@@ -43,11 +45,11 @@ impl KubeChildCluster {
     /// Creates a cluster whose watches update `state`. `resync` makes them probe the API server immediately.
     pub(super) fn new(
         key: ClusterKey,
-        client: Client,
+        connection: Connection,
         state: Arc<Mutex<WatchState>>,
         resync: Arc<Notify>,
     ) -> Self {
-        Self { key, client, state, resync }
+        Self { key, connection, state, resync }
     }
 
     fn state(&self) -> MutexGuard<'_, WatchState> {
@@ -83,7 +85,7 @@ impl ChildCluster for KubeChildCluster {
     }
 
     async fn accepts_nodes(&self) -> Result<bool, ChildClusterError> {
-        let api = Api::<ConfigMap>::namespaced(self.client.clone(), "kube-public");
+        let api = Api::<ConfigMap>::namespaced(self.connection.client(), "kube-public");
         // kube-controller-manager publishes the second ConfigMap when its controllers start. Before that,
         // nobody signs the certificates of kubelets, and a kubelet that waits for its certificate asks less
         // and less often.
@@ -102,19 +104,19 @@ impl ChildCluster for KubeChildCluster {
         expires: Timestamp,
         description: &str,
     ) -> Result<(), ChildClusterError> {
-        token::ensure(&self.client, &self.key, token, expires, description).await
+        token::ensure(&self.connection.client(), &self.key, token, expires, description).await
     }
 
     async fn has_token(&self, id: &str) -> Result<bool, ChildClusterError> {
-        token::exists(&self.client, &self.key, id).await
+        token::exists(&self.connection.client(), &self.key, id).await
     }
 
     async fn delete_token(&self, id: &str) -> Result<(), ChildClusterError> {
-        token::delete(&self.client, &self.key, id).await
+        token::delete(&self.connection.client(), &self.key, id).await
     }
 
     async fn get_node(&self, name: &str) -> Result<Option<Node>, ChildClusterError> {
-        node_requests::get(&self.client, &self.key, name).await
+        node_requests::get(&self.connection.client(), &self.key, name).await
     }
 
     async fn apply_node_settings(
@@ -122,7 +124,7 @@ impl ChildCluster for KubeChildCluster {
         name: &str,
         settings: &NodeSettings,
     ) -> Result<bool, ChildClusterError> {
-        node_requests::apply_settings(&self.client, &self.key, name, settings).await
+        node_requests::apply_settings(&self.connection.client(), &self.key, name, settings).await
     }
 
     async fn serving_request(
@@ -130,13 +132,13 @@ impl ChildCluster for KubeChildCluster {
         node: &str,
         address: Ipv4Addr,
     ) -> Result<Option<ServingRequest>, ChildClusterError> {
-        serving_certificates::find(&self.client, node, address)
+        serving_certificates::find(&self.connection.client(), node, address)
             .await
             .map_err(self.error("list the CertificateSigningRequests"))
     }
 
     async fn approve(&self, request: &ServingRequest) -> Result<(), ChildClusterError> {
-        serving_certificates::approve(&self.client, request)
+        serving_certificates::approve(&self.connection.client(), request)
             .await
             .map_err(self.error("approve a CertificateSigningRequest"))
     }
@@ -146,24 +148,26 @@ impl ChildCluster for KubeChildCluster {
         namespace: &str,
         selector: &str,
     ) -> Result<Option<String>, ChildClusterError> {
-        pod_problems::find(&self.client, namespace, selector).await.map_err(self.error("list pods"))
+        pod_problems::find(&self.connection.client(), namespace, selector)
+            .await
+            .map_err(self.error("list pods"))
     }
 
     async fn cordon(&self, name: &str) -> Result<bool, ChildClusterError> {
-        node_requests::cordon(&self.client, &self.key, name).await
+        node_requests::cordon(&self.connection.client(), &self.key, name).await
     }
 
     async fn cordon_for(&self, name: &str, operation: &str) -> Result<bool, ChildClusterError> {
-        node_requests::cordon_for(&self.client, &self.key, name, operation).await
+        node_requests::cordon_for(&self.connection.client(), &self.key, name, operation).await
     }
 
     async fn uncordon_for(&self, name: &str, operation: &str) -> Result<bool, ChildClusterError> {
-        node_requests::uncordon_for(&self.client, &self.key, name, operation).await
+        node_requests::uncordon_for(&self.connection.client(), &self.key, name, operation).await
     }
 
     async fn cluster_configuration(&self) -> Result<String, ChildClusterError> {
         let operation = "read ConfigMap kube-system/kubeadm-config";
-        let api = Api::<ConfigMap>::namespaced(self.client.clone(), "kube-system");
+        let api = Api::<ConfigMap>::namespaced(self.connection.client(), "kube-system");
         let found = api.get("kubeadm-config").await.map_err(self.error(operation))?;
         let text = found.data.and_then(|mut data| data.remove("ClusterConfiguration"));
         text.ok_or_else(|| ChildClusterError::IncompleteObject {
@@ -175,43 +179,43 @@ impl ChildCluster for KubeChildCluster {
     }
 
     async fn api_server_version(&self) -> Result<ApiServerVersion, ChildClusterError> {
-        api_server_version::get(&self.client).await.map_err(self.error("read /version"))
+        api_server_version::get(&self.connection.client()).await.map_err(self.error("read /version"))
     }
 
     async fn control_plane_pods(&self) -> Observed<Vec<ControlPlanePod>> {
-        inspection::control_plane_pods(&self.client, &self.key).await
+        inspection::control_plane_pods(&self.connection.client(), &self.key).await
     }
 
     async fn request_counts(&self) -> Observed<RequestCounts> {
-        inspection::request_counts(&self.client, &self.key).await
+        inspection::request_counts(&self.connection.client(), &self.key).await
     }
 
     async fn probe(&self, check: &HttpGetCheck) -> Result<Result<(), String>, ChildClusterError> {
-        checks::probe(&self.client, &self.key, check).await
+        checks::probe(&self.connection.client(), &self.key, check).await
     }
 
     async fn create_job(&self, job: &JobRequest) -> Result<(), ChildClusterError> {
-        jobs::create(&self.client, &self.key, job, false).await
+        jobs::create(&self.connection.client(), &self.key, job, false).await
     }
 
     async fn dry_run_job(&self, job: &JobRequest) -> Result<(), ChildClusterError> {
-        jobs::create(&self.client, &self.key, job, true).await
+        jobs::create(&self.connection.client(), &self.key, job, true).await
     }
 
     async fn check_jobs(&self, upgrade: &str) -> Result<Vec<CheckJobStatus>, ChildClusterError> {
-        checks::list(&self.client, &self.key, upgrade).await
+        checks::list(&self.connection.client(), &self.key, upgrade).await
     }
 
     async fn delete_job(&self, job: &JobRef) -> Result<(), ChildClusterError> {
-        jobs::delete(&self.client, &self.key, job).await
+        jobs::delete(&self.connection.client(), &self.key, job).await
     }
 
     async fn addon_jobs(&self) -> Result<Vec<ExistingAddonJob>, ChildClusterError> {
-        addons::list(&self.client, &self.key).await
+        addons::list(&self.connection.client(), &self.key).await
     }
 
     async fn ingress_certificate(&self) -> Result<Option<IngressCertificate>, ChildClusterError> {
-        ingress_certificate::get(&self.client, &self.key).await
+        ingress_certificate::get(&self.connection.client(), &self.key).await
     }
 
     async fn write_ingress_certificate(
@@ -219,41 +223,67 @@ impl ChildCluster for KubeChildCluster {
         certificate: &IssuedCertificate,
         ca_pem: &str,
     ) -> Result<(), ChildClusterError> {
-        ingress_certificate::write(&self.client, &self.key, certificate, ca_pem).await
+        ingress_certificate::write(&self.connection.client(), &self.key, certificate, ca_pem).await
     }
 
     async fn local_volumes(&self) -> Result<LocalVolumes, ChildClusterError> {
-        workloads::local_volumes(&self.client).await.map_err(self.error("list the PersistentVolumes"))
+        workloads::local_volumes(&self.connection.client())
+            .await
+            .map_err(self.error("list the PersistentVolumes"))
     }
 
     async fn evictable_pods(&self, node: &str) -> Result<Vec<PodRef>, ChildClusterError> {
-        pods::evictable(&self.client, &self.key, node).await
+        pods::evictable(&self.connection.client(), &self.key, node).await
     }
 
     async fn evict(&self, pod: &PodRef) -> Result<EvictionResult, ChildClusterError> {
-        pods::evict(&self.client, &self.key, pod).await
+        pods::evict(&self.connection.client(), &self.key, pod).await
     }
 
     async fn delete_node(&self, name: &str, uid: &str) -> Result<(), ChildClusterError> {
-        node_requests::delete(&self.client, &self.key, name, uid).await
+        node_requests::delete(&self.connection.client(), &self.key, name, uid).await
+    }
+
+    async fn pod_states(&self) -> Result<BTreeMap<&'static str, u32>, ChildClusterError> {
+        pod_states::count(&self.connection.client()).await.map_err(self.error("list pods"))
+    }
+
+    async fn argocd_account(&self) -> Result<Option<String>, ChildClusterError> {
+        argocd_account::find(&self.connection.client())
+            .await
+            .map_err(self.error("read the ServiceAccount for Argo CD"))
+    }
+
+    async fn issue_argocd_token(&self, lifetime: Duration) -> Result<ArgoCdToken, ChildClusterError> {
+        argocd_account::issue(&self.connection.client(), lifetime)
+            .await
+            .map_err(self.error("request a token for Argo CD"))
     }
 
     async fn inspect(&self) -> ClusterInspection {
-        Box::pin(inspection::inspect(&self.client, &self.key)).await
+        Box::pin(inspection::inspect(&self.connection.client(), &self.key)).await
     }
 }
 
-/// Creates a client with the credentials of an administrator. Every request fails after `timeout`.
+/// Creates a connection with the credentials of an administrator. Every request fails after `timeout`.
 pub fn connect(
     key: &ClusterKey,
     credentials: &ClusterCredentials,
     timeout: Duration,
-) -> Result<Client, ChildClusterError> {
-    let invalid = |part: &str, message: String| ChildClusterError::InvalidCredentials {
-        cluster: key.clone(),
-        part: part.to_owned(),
-        message,
-    };
+) -> Result<Connection, ChildClusterError> {
+    client::connect(config(key, credentials)?, timeout)
+        .map_err(|error| invalid(key, "the administrator's certificate or its key", error.to_string()))
+}
+
+fn invalid(key: &ClusterKey, part: &str, message: String) -> ChildClusterError {
+    ChildClusterError::InvalidCredentials { cluster: key.clone(), part: part.to_owned(), message }
+}
+
+pub(super) fn config(
+    key: &ClusterKey,
+    credentials: &ClusterCredentials,
+) -> Result<Config, ChildClusterError> {
+    let invalid = |part: &str, message: String| invalid(key, part, message);
     let url = credentials.endpoint.parse().map_err(|error: http::uri::InvalidUri| {
         invalid(&format!("the endpoint {}", credentials.endpoint), error.to_string())
     })?;
@@ -271,6 +301,5 @@ pub fn connect(
         "client-key-data": STANDARD.encode(&credentials.key_pem),
     }))
     .map_err(|error| invalid("the administrator's certificate", error.to_string()))?;
-    client::build(config, timeout)
-        .map_err(|error| invalid("the administrator's certificate or its key", error.to_string()))
+    Ok(config)
 }

@@ -5,6 +5,7 @@
 
 mod addons;
 mod api_server_version;
+mod argocd_account;
 mod cached_state;
 mod checks;
 mod cluster_cache;
@@ -19,14 +20,18 @@ mod kube_child_cluster;
 mod node_requests;
 pub mod nodes;
 mod pod_problems;
+mod pod_states;
 mod pods;
+mod scrape;
 mod serving_certificates;
 mod token;
 mod watch;
 mod workloads;
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
@@ -41,6 +46,7 @@ use seedbed_planner::upgrade::preflight::{ClusterInspection, ControlPlanePod};
 
 pub use crate::child::addons::{ExistingAddonJob, install_addon, remove_addon};
 pub use crate::child::api_server_version::ApiServerVersion;
+pub use crate::child::argocd_account::ArgoCdToken;
 pub use crate::child::cached_state::{CachedState, ObjectName};
 pub use crate::child::checks::{CheckJobStatus, check_job_request};
 pub use crate::child::cluster_cache::ClusterCache;
@@ -52,6 +58,7 @@ pub use crate::child::jobs::{JobRef, JobRequest};
 pub use crate::child::kube_child_cluster::connect;
 pub use crate::child::node_requests::{CORDONED_BY_ANNOTATION, NODE_LABELS_ANNOTATION, NodeSettings};
 pub use crate::child::pods::{EvictionResult, PodRef};
+pub use crate::child::scrape::{KUBELET_PORT, ScrapeRequest, scrape};
 pub use crate::child::serving_certificates::ServingRequest;
 
 /// Access to all child clusters.
@@ -205,6 +212,15 @@ pub trait ChildCluster: Send + Sync + 'static {
     /// Deletes the node with this name and UID. It is no error if the node no longer exists, or if another
     /// node has the name.
     async fn delete_node(&self, name: &str, uid: &str) -> Result<(), ChildClusterError>;
+
+    /// Counts the pods of all namespaces by their state, such as `Running` or `CrashLoop`. Every state is in the result.
+    async fn pod_states(&self) -> Result<BTreeMap<&'static str, u32>, ChildClusterError>;
+
+    /// Returns the UID of the `ServiceAccount` for Argo CD; none if it is missing or has no role.
+    async fn argocd_account(&self) -> Result<Option<String>, ChildClusterError>;
+
+    /// Creates that account unless it exists, and returns a new token of it.
+    async fn issue_argocd_token(&self, lifetime: Duration) -> Result<ArgoCdToken, ChildClusterError>;
 
     /// Collects what can block an upgrade, within a minute. Sends only GET requests.
     async fn inspect(&self) -> ClusterInspection;

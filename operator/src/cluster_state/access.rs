@@ -119,7 +119,7 @@ impl ChildClients {
     }
 }
 
-fn key(cluster: &DevCluster) -> ClusterKey {
+pub fn key(cluster: &DevCluster) -> ClusterKey {
     ClusterKey { namespace: metadata::namespace(cluster), name: metadata::name(cluster) }
 }
 

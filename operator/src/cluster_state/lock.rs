@@ -5,8 +5,9 @@
 
 use kube::api::{ObjectMeta, Preconditions};
 use kube::{Client, Resource, ResourceExt};
-use seedbed_crds::{ClusterUpgrade, DevCluster};
+use seedbed_crds::{ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, RestoreStage};
 use seedbed_planner::format::{self, Format};
+use serde::{Deserialize, Serialize};
 
 use crate::cluster_state::json_config_map::{Document, JsonConfigMap};
 use crate::error::{ReconcileError, StepKind};
@@ -42,6 +43,61 @@ impl Document for JournalEntry {
     const REMEDY: &str = "restore the ConfigMap from a backup, or delete it: the operator recreates it from the status of the active ClusterUpgrade";
 }
 
+/// The journal of a snapshot or a restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Progress {
+    pub name: String,
+    pub uid: String,
+    #[serde(rename = "clusterUID")]
+    pub cluster_uid: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage: Option<RestoreStage>,
+}
+
+impl Progress {
+    pub fn new(operation: &impl Operation, cluster: &DevCluster, stage: Option<RestoreStage>) -> Self {
+        Self {
+            name: metadata::name(operation),
+            uid: metadata::uid(operation),
+            cluster_uid: metadata::uid(cluster),
+            stage,
+        }
+    }
+}
+
+impl Document for Progress {
+    const KEY: &str = "progress.json";
+    const FORMAT: Format = format::JOURNAL;
+    const ERROR_KIND: StepKind = StepKind::Journal;
+    const REMEDY: &str =
+        "delete the ConfigMap: the operator recreates it from the status of the active operation";
+}
+
+impl Operation for ClusterSnapshot {
+    type Journal = Progress;
+
+    fn cluster(&self) -> &str {
+        self.spec.cluster_ref.as_ref().map_or("", |cluster| &cluster.name)
+    }
+
+    fn writer(journal: &Progress) -> (&str, &str) {
+        (&journal.name, &journal.uid)
+    }
+}
+
+impl Operation for ClusterRestore {
+    type Journal = Progress;
+
+    fn cluster(&self) -> &str {
+        &self.spec.cluster_ref.name
+    }
+
+    fn writer(journal: &Progress) -> (&str, &str) {
+        (&journal.name, &journal.uid)
+    }
+}
+
 /// The lock, as one operation sees it.
 #[derive(Debug, Clone, PartialEq)]
 pub enum LockState<J> {
@@ -73,6 +129,12 @@ fn object_meta(operation: &impl Operation, resource_version: Option<String>) -> 
 /// Returns true if any operation holds the lock. It reads the API server, not a cache.
 pub async fn is_locked(client: &Client, cluster: &DevCluster) -> Result<bool, ReconcileError> {
     Ok(config_map(client, metadata::namespace(cluster), &metadata::name(cluster)).metadata().await?.is_some())
+}
+
+/// Returns true if the operation with this UID holds the lock of the cluster that `other` is about.
+pub async fn is_held_by(client: &Client, other: &impl Operation, uid: &str) -> Result<bool, ReconcileError> {
+    let lock = of(client, other).metadata().await?;
+    Ok(lock.is_some_and(|lock| lock.owner_references().iter().any(|owner| owner.uid == uid)))
 }
 
 pub async fn state<O: Operation>(

@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod allocations;
+pub mod argocd_secret;
 pub mod ingress_ca;
 mod json_config_map;
 pub mod kubeconfig;
@@ -11,6 +12,7 @@ pub mod lock;
 pub mod node_cidrs;
 pub mod pki;
 pub mod secrets;
+pub mod snapshot_secret;
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -176,13 +178,17 @@ impl ClusterState {
         Ok(pki)
     }
 
-    /// Generates the cluster's keys and writes their Secrets. An existing Secret stays as it is.
-    pub async fn create_pki(&self, cluster: &DevCluster) -> Result<(), ReconcileError> {
+    /// Writes the Secrets of the cluster's keys, which are generated unless it has `inherited` some. An existing Secret stays as it is.
+    pub async fn create_pki(
+        &self,
+        cluster: &DevCluster,
+        inherited: Option<&ClusterPki>,
+    ) -> Result<(), ReconcileError> {
         let uid = metadata::uid(cluster);
         // Its credentials are signed with the old keys.
         self.kubeconfigs.remove(&uid);
         let mut unwritten = self.pki_locks.lock(&uid).await;
-        let pki = if let Some(pki) = unwritten.take() {
+        let pki = if let Some(pki) = inherited.cloned().map(Arc::new).or_else(|| unwritten.take()) {
             pki
         } else {
             let now = self.clock.now().as_second();

@@ -31,6 +31,11 @@ pub async fn load(client: &Client, cluster: &DevCluster) -> Result<Option<Cluste
         };
         pairs.push(pair);
     }
+    from_pairs(pairs)
+}
+
+/// Parses the key pairs, in the order of [`SUFFIXES`]; none if one is missing.
+pub(super) fn from_pairs(pairs: Vec<KeyPairSecret>) -> Result<Option<ClusterPki>, ReconcileError> {
     let Ok([ca, etcd, proxy, sa]) = <[_; 4]>::try_from(pairs) else {
         return Ok(None);
     };
@@ -51,14 +56,8 @@ pub async fn load(client: &Client, cluster: &DevCluster) -> Result<Option<Cluste
 /// created it, and a machine may already have its key. Returns true if none existed.
 pub async fn create(client: &Client, cluster: &DevCluster, pki: &ClusterPki) -> Result<bool, ReconcileError> {
     let (namespace, name) = (metadata::namespace(cluster), metadata::name(cluster));
-    let pairs = [
-        (&pki.ca.cert_pem, &pki.ca.key_pem),
-        (&pki.etcd_ca.cert_pem, &pki.etcd_ca.key_pem),
-        (&pki.front_proxy_ca.cert_pem, &pki.front_proxy_ca.key_pem),
-        (&pki.service_account.public, &pki.service_account.private),
-    ];
     let mut all_new = true;
-    for (suffix, (certificate, key)) in SUFFIXES.iter().zip(pairs) {
+    for (suffix, (certificate, key)) in SUFFIXES.iter().zip(pairs(pki)) {
         let data = [(CERTIFICATE, certificate), (KEY, key)]
             .into_iter()
             .map(|(k, v)| (k.to_owned(), ByteString(v.clone().into_bytes())))
@@ -69,8 +68,22 @@ pub async fn create(client: &Client, cluster: &DevCluster, pki: &ClusterPki) -> 
     Ok(all_new)
 }
 
+/// Returns each certificate or public key with its private key, in the order of [`SUFFIXES`].
+pub(super) fn pairs(pki: &ClusterPki) -> [(&String, &String); 4] {
+    [
+        (&pki.ca.cert_pem, &pki.ca.key_pem),
+        (&pki.etcd_ca.cert_pem, &pki.etcd_ca.key_pem),
+        (&pki.front_proxy_ca.cert_pem, &pki.front_proxy_ca.key_pem),
+        (&pki.service_account.public, &pki.service_account.private),
+    ]
+}
+
 /// Creates the Secret unless its name is taken. Returns true if it was created.
-async fn create_secret(client: &Client, namespace: &str, secret: &Secret) -> Result<bool, ReconcileError> {
+pub(super) async fn create_secret(
+    client: &Client,
+    namespace: &str,
+    secret: &Secret,
+) -> Result<bool, ReconcileError> {
     match Api::<Secret>::namespaced(client.clone(), namespace).create(&PostParams::default(), secret).await {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if status.code == 409 => Ok(false),
@@ -98,10 +111,10 @@ pub fn secret(cluster: &DevCluster, name: String, data: BTreeMap<String, ByteStr
 }
 
 /// A key pair with the description of its Secret for messages.
-struct KeyPairSecret {
-    secret: String,
-    certificate: String,
-    key: String,
+pub(super) struct KeyPairSecret {
+    pub secret: String,
+    pub certificate: String,
+    pub key: String,
 }
 
 async fn read_key_pair(

@@ -33,6 +33,19 @@ pub fn claim<'a>(machine: &'a DevMachine, size: &MachineSize) -> Claim<'a> {
     Claim { namespace, request: resource_request(&machine.spec.machine, size) }
 }
 
+/// Returns what snapshots of that size hold of their host.
+pub fn snapshot_claim(disk_bytes: u64) -> Claim<'static> {
+    Claim { namespace: "", request: ResourceRequest { memory_bytes: 0, disk_bytes } }
+}
+
+/// Returns the claim without its memory, unless the machine `holds_memory`.
+pub fn held(mut claim: Claim<'_>, holds_memory: bool) -> Claim<'_> {
+    if !holds_memory {
+        claim.request.memory_bytes = 0;
+    }
+    claim
+}
+
 /// Returns the memory of a machine with that size, and the size of all its disks.
 pub fn resource_request(machine: &MachineResources, size: &MachineSize) -> ResourceRequest {
     let extra = machine.extra_disks.iter().filter_map(|disk| disk.size.bytes());

@@ -1,5 +1,6 @@
 //! Clients with a timeout for every request.
 
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -28,13 +29,28 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// emulated processor can take many seconds to respond, and new connections would cost it more than the
 /// response.
 const KEEPALIVE: Duration = Duration::from_secs(30);
-/// Number of TLS sessions that a client keeps for resumption. It has only one server, and the default of
-/// rustls (256) needs tens of kilobytes.
-const TLS_SESSIONS: usize = 1;
 /// HTTP/2 flow control window of one response, in bytes.
 const WINDOW: u32 = 1 << 20;
 
-/// Creates a client whose requests fail if their response is not complete after `timeout`. For watches, the
+/// The way to an API server, from which a client is made for each use.
+///
+/// A client has a queue of 10 to 20 kB, which is too much for each of a thousand idle clusters. The connection outlives its clients.
+#[derive(Clone)]
+pub struct Connection(Arc<dyn Fn() -> Client + Send + Sync>);
+
+impl Connection {
+    pub fn client(&self) -> Client {
+        self.0()
+    }
+}
+
+impl From<Client> for Connection {
+    fn from(client: Client) -> Self {
+        Self(Arc::new(move || client.clone()))
+    }
+}
+
+/// Creates a connection whose requests fail if their response is not complete after `timeout`. For watches, the
 /// timeout covers only the start of the response; kube's watcher handles the rest.
 ///
 /// The client does not retry: retries would block a reconcile for minutes, and would hide that an eviction
@@ -42,9 +58,9 @@ const WINDOW: u32 = 1 << 20;
 ///
 /// All requests share one HTTP/2 connection if the server supports it. With one connection for each watch, a
 /// thousand clusters would need four thousand connections, and memory for their TLS state.
-pub fn build(config: Config, timeout: Duration) -> Result<Client, kube::Error> {
+pub fn connect(config: Config, timeout: Duration) -> Result<Connection, kube::Error> {
     if config.proxy_url.is_some() {
-        return with_proxy(config, timeout);
+        return with_proxy(config, timeout).map(Connection::from);
     }
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
@@ -52,7 +68,8 @@ pub fn build(config: Config, timeout: Duration) -> Result<Client, kube::Error> {
     connector.set_connect_timeout(Some(CONNECT_TIMEOUT.min(timeout)));
     connector.set_keepalive(Some(KEEPALIVE));
     let mut tls = config.rustls_client_config()?;
-    tls.resumption = Resumption::in_memory_sessions(TLS_SESSIONS);
+    // The one connection lasts, and a stored session would take memory for each cluster.
+    tls.resumption = Resumption::disabled();
     let connector = HttpsConnectorBuilder::new()
         .with_tls_config(tls)
         .https_or_http()
@@ -73,7 +90,8 @@ pub fn build(config: Config, timeout: Duration) -> Result<Client, kube::Error> {
         .map_err(BoxError::from)
         .map_response(boxed)
         .service(client);
-    Ok(Client::new(service, config.default_namespace))
+    let namespace = config.default_namespace;
+    Ok(Connection(Arc::new(move || Client::new(service.clone(), &namespace))))
 }
 
 /// Creates kube's default client, which opens a connection for each concurrent request.
@@ -93,7 +111,7 @@ where
     response.map(|body| Box::new(body.map_err(Into::into)) as Box<DynBody>)
 }
 
-/// Creates a client from a service, with the same timeouts as [`build`].
+/// Creates a client from a service, with the same timeouts as [`connect`].
 pub fn with_service<S>(service: S, timeout: Duration) -> Client
 where
     S: Service<Request<Body>, Response = Response<Box<DynBody>>, Error = BoxError> + Send + 'static,
@@ -126,7 +144,7 @@ impl<S> Layer<S> for TimeoutLayer {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct WithTimeout<S> {
     inner: S,
     timeout: Duration,

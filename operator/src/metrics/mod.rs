@@ -3,11 +3,15 @@
 mod hosts;
 mod objects;
 mod process;
+pub mod targets;
+pub mod text;
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::Store;
+use parking_lot::Mutex;
 use prometheus::{
     Encoder, HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry, TextEncoder,
 };
@@ -15,8 +19,9 @@ use seedbed_crds::{ClusterUpgrade, DevCluster, DevMachine, NodePool};
 
 use crate::metrics::hosts::HostGauges;
 pub use crate::metrics::hosts::HostMetrics;
-use crate::metrics::objects::ObjectCollector;
+use crate::metrics::objects::Objects;
 use crate::metrics::process::ProcessMetrics;
+use crate::metrics::targets::Targets;
 
 /// Upper bounds of the buckets for durations, in seconds: from calls that are answered from memory to calls
 /// that time out.
@@ -34,6 +39,9 @@ pub struct Metrics {
     host_call_seconds: HistogramVec,
     hosts: HostGauges,
     process: ProcessMetrics,
+    objects: Mutex<Option<Objects>>,
+    /// Weak, because their source has these metrics.
+    targets: Mutex<Option<Weak<dyn Targets>>>,
 }
 
 impl Metrics {
@@ -85,6 +93,8 @@ impl Metrics {
             )?,
             hosts: HostGauges::new(&registry)?,
             process: ProcessMetrics::new(&registry)?,
+            objects: Mutex::default(),
+            targets: Mutex::default(),
             registry,
         })
     }
@@ -116,9 +126,18 @@ impl Metrics {
         pools: Store<DeserializeGuard<NodePool>>,
         machines: Store<DeserializeGuard<DevMachine>>,
         upgrades: Store<DeserializeGuard<ClusterUpgrade>>,
-    ) -> Result<(), prometheus::Error> {
-        let collector = ObjectCollector::new(clusters, pools, machines, upgrades)?;
-        self.registry.register(Box::new(collector))
+    ) {
+        *self.objects.lock() = Some(Objects { clusters, pools, machines, upgrades });
+    }
+
+    /// Serves these targets for as long as they exist.
+    pub fn register_targets(&self, targets: &Arc<dyn Targets>) {
+        *self.targets.lock() = Some(Arc::downgrade(targets));
+    }
+
+    /// Returns the targets of child clusters; none unless this instance is the leader.
+    pub fn targets(&self) -> Option<Arc<dyn Targets>> {
+        self.targets.lock().as_ref()?.upgrade()
     }
 
     pub fn set_host(&self, name: &str, metrics: HostMetrics) {
@@ -133,7 +152,7 @@ impl Metrics {
     /// Returns all metrics in Prometheus' text format.
     pub fn render(&self) -> Result<String, prometheus::Error> {
         self.process.update();
-        let mut text = Vec::new();
+        let mut text = self.objects.lock().as_ref().map(Objects::render).unwrap_or_default().into_bytes();
         TextEncoder::new().encode(&self.registry.gather(), &mut text)?;
         String::from_utf8(text).map_err(|error| prometheus::Error::Msg(error.to_string()))
     }
@@ -155,12 +174,12 @@ mod tests {
     fn cluster(ready: &str) -> DeserializeGuard<DevCluster> {
         let cluster = serde_json::from_value(json!({
             "apiVersion": "seedbed.dev/v1alpha1", "kind": "DevCluster",
-            "metadata": {"namespace": "default", "name": "demo"},
+            "metadata": {"namespace": "default", "name": "demo", "creationTimestamp": "2025-12-31T23:58:00Z"},
             "spec": {
                 "version": "v1.35.4", "hostRef": {"name": "local"},
                 "controlPlane": {"machine": {"cpus": 2, "memory": "3Gi", "disk": "20Gi"}},
             },
-            "status": {"conditions": [{
+            "status": {"readyAt": "2025-12-31T23:59:10Z", "conditions": [{
                 "type": "Ready", "status": ready, "reason": "AsExpected", "message": "",
                 "lastTransitionTime": "2026-01-01T00:00:00Z",
             }]},
@@ -172,17 +191,19 @@ mod tests {
     fn only_cached_objects_have_metrics() {
         let metrics = Metrics::new().unwrap();
         let (clusters, mut changes) = reflector::store();
-        metrics
-            .register_objects(clusters, reflector::store().0, reflector::store().0, reflector::store().0)
-            .unwrap();
+        metrics.register_objects(clusters, reflector::store().0, reflector::store().0, reflector::store().0);
         let line = |status: &str, value: u8| {
             format!(
                 r#"seedbed_devcluster_status_condition{{name="demo",namespace="default",reason="AsExpected",status="{status}",type="Ready"}} {value}"#
             )
         };
         changes.apply_watcher_event(&Event::Apply(cluster("False")));
+        let unwell = r#"unwell_since_timestamp_seconds{name="demo",namespace="default",reason="AsExpected",type="Ready"} 1767225600"#;
+        assert!(metrics.render().unwrap().contains(unwell));
         changes.apply_watcher_event(&Event::Apply(cluster("True")));
         let text = metrics.render().unwrap();
+        assert!(!text.contains("unwell"), "{text}");
+        assert!(text.contains(r#"time_to_ready_seconds{name="demo",namespace="default"} 70"#), "{text}");
         assert!(text.contains(&line("True", 1)), "{text}");
         assert!(text.contains(&line("False", 0)), "{text}");
         assert!(
@@ -206,9 +227,7 @@ mod tests {
         }));
         let metrics = Metrics::new().unwrap();
         let (upgrades, mut changes) = reflector::store();
-        metrics
-            .register_objects(reflector::store().0, reflector::store().0, reflector::store().0, upgrades)
-            .unwrap();
+        metrics.register_objects(reflector::store().0, reflector::store().0, reflector::store().0, upgrades);
         changes.apply_watcher_event(&Event::Apply(DeserializeGuard(Ok(upgrade.unwrap()))));
         let text = metrics.render().unwrap();
         for (severity, number) in [("Error", 1), ("Unknown", 0), ("Warning", 0)] {
@@ -244,9 +263,7 @@ mod tests {
         };
         let metrics = Metrics::new().unwrap();
         let (upgrades, mut changes) = reflector::store();
-        metrics
-            .register_objects(reflector::store().0, reflector::store().0, reflector::store().0, upgrades)
-            .unwrap();
+        metrics.register_objects(reflector::store().0, reflector::store().0, reflector::store().0, upgrades);
         changes.apply_watcher_event(&Event::Apply(upgrade("next", false)));
         changes.apply_watcher_event(&Event::Apply(upgrade("plan", true)));
         let text = metrics.render().unwrap();

@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use clap::Parser;
+use clap::builder::NonEmptyStringValueParser;
 
 use crate::process::leader_election::LeaseName;
 use crate::process::logging::LogFormat;
@@ -17,7 +18,7 @@ pub struct Args {
     /// operator runs in.
     #[arg(long, value_name = "PATH")]
     pub kubeconfig: Option<PathBuf>,
-    /// Address of /metrics, /livez and /readyz.
+    /// Address of /metrics, /targets, /livez and /readyz.
     #[arg(long, value_name = "ADDRESS", default_value_t = SocketAddr::from((Ipv4Addr::LOCALHOST, 8080)))]
     pub metrics_address: SocketAddr,
     /// Format of the logs. `RUST_LOG` filters them.
@@ -35,6 +36,9 @@ pub struct Args {
     /// Number of concurrent reconciles for each kind.
     #[arg(long, value_name = "NUMBER", default_value_t = Settings::default().concurrency, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub concurrency: u16,
+    /// Register every Ready cluster with the Argo CD in this namespace of the seed cluster.
+    #[arg(long, value_name = "NAMESPACE", value_parser = NonEmptyStringValueParser::new())]
+    pub argocd_namespace: Option<String>,
 }
 
 impl Args {

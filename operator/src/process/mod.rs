@@ -1,5 +1,6 @@
 //! The operator's process: start-up, leader election and shutdown.
 
+mod allocator;
 mod args;
 mod crd_check;
 mod http;
@@ -43,6 +44,7 @@ const TASK_SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 /// Runs the operator until it receives SIGTERM or SIGINT, or until it fails. Returns success only after a
 /// signal.
 pub fn run(args: Args) -> ExitCode {
+    allocator::configure();
     let fail = |message: String| {
         // If standard error is closed, the message cannot be reported.
         let _ = writeln!(std::io::stderr(), "seedbed-operator: {message}");
@@ -119,7 +121,9 @@ async fn connect(args: &Args) -> Result<Client, String> {
         })?,
     };
     let url = config.cluster_url.to_string();
-    client::build(config, REQUEST_TIMEOUT).map_err(|error| format!("API server {url}: {error}"))
+    Ok(client::connect(config, REQUEST_TIMEOUT)
+        .map_err(|error| format!("API server {url}: {error}"))?
+        .client())
 }
 
 /// Waits until the API server responds. Fails if the installed CRDs lack something that this operator uses.
@@ -152,6 +156,7 @@ fn services(
 ) -> Services {
     let settings = Settings {
         namespace: args.lease_namespace.clone(),
+        argocd_namespace: args.argocd_namespace.clone(),
         concurrency: args.concurrency,
         ..Settings::default()
     };

@@ -93,6 +93,8 @@ pub struct ControllerContext {
     pub component_errors: TtlCache<(Duration, Option<String>)>,
     /// When each cluster without a host was first seen, and the host that was chosen for it, which the cache may not show yet.
     pub placements: Mutex<TtlCache<(Duration, Option<String>)>>,
+    /// The clusters that have just got their memory back, which the cache may not show yet.
+    pub waking: Mutex<TtlCache<()>>,
 }
 
 impl ControllerContext {
@@ -121,6 +123,7 @@ impl ControllerContext {
             host_changes: Broadcaster::default(),
             component_errors: TtlCache::default(),
             placements: Mutex::default(),
+            waking: Mutex::default(),
             cluster_state,
             writes,
             caches,

@@ -17,7 +17,7 @@ pub const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval while something outside blocks the object.
 pub const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval when nothing is left to do. A resync finds changes that the watches missed.
-const RESYNC_INTERVAL: Duration = Duration::from_mins(5);
+pub const RESYNC_INTERVAL: Duration = Duration::from_mins(5);
 
 /// Executes the effect that was decided, and returns its result. A failure is published and becomes the
 /// decision, so that the status reports it.

@@ -36,6 +36,7 @@ pub fn as_wait(effect: &str, error: &ReconcileError) -> Option<Wait> {
             StepKind::Check => (Reason::StepFailed, false, false),
             StepKind::NameConflict => (Reason::NameConflict, true, false),
             StepKind::Pki => (Reason::ClusterKeysMissing, true, false),
+            StepKind::Snapshot => (Reason::SnapshotUnusable, true, false),
             StepKind::Render => (Reason::InvalidSpec, true, false),
             _ => (Reason::Reconciling, false, false),
         },

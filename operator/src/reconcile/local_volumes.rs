@@ -6,7 +6,6 @@ use seedbed_planner::decision::Wait;
 use seedbed_planner::local_volumes::{self, LocalVolumes};
 
 use crate::error::ReconcileError;
-use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::resources::cluster::is_initialized;
 use crate::resources::machine;
@@ -60,5 +59,5 @@ pub fn protection(
             (cluster.spec.control_plane.local_volume_policy, "spec.controlPlane.localVolumePolicy".to_owned())
         }
     };
-    local_volumes::protection(volumes, &metadata::name(machine), policy, &field)
+    local_volumes::protection(volumes, machine.node_name(), policy, &field)
 }

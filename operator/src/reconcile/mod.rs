@@ -9,6 +9,7 @@ pub mod file_contents;
 pub mod finalizer;
 pub mod local_volumes;
 pub mod runner;
+pub mod snapshots;
 pub mod status_writer;
 pub mod write_status;
 pub mod write_tracker;

@@ -1,13 +1,14 @@
 //! Renders the cloud-init volume and the kubeadm job of a machine.
 
 use ipnet::Ipv4Net;
-use seedbed_crds::{DevCluster, NodeFile, NodePool, NodeTaint};
+use seedbed_crds::{DevCluster, MachineRole, MachineSource, NodeFile, NodePool, NodeTaint};
 use seedbed_guest_agent::GuestFile;
 use seedbed_kubeadm::cloudinit::{CloudInit, cidata};
 use seedbed_kubeadm::cni::CniError;
 use seedbed_kubeadm::config::{self, ConfigError, InitInput, JoinInput, NodeInput};
 use seedbed_kubeadm::containerd::ContainerdError;
 use seedbed_kubeadm::job::{self, JobFiles, Machine};
+use seedbed_kubeadm::resume::{self, Location, Resume, Role};
 use seedbed_pki::ClusterPki;
 use seedbed_pki::token::BootstrapToken;
 use seedbed_planner::allocation::MachineAllocation;
@@ -28,9 +29,11 @@ pub struct MachineConfig<'a> {
     pub object: &'a DevCluster,
     /// The `NodePool`; none for a control plane.
     pub pool: Option<&'a NodePool>,
+    /// The name of the node, which is also the host name.
     pub name: &'a str,
-    /// Name of the `HypervisorHost`.
-    pub host: &'a str,
+    pub role: MachineRole,
+    pub provider_id: String,
+    pub source: Option<&'a MachineSource>,
     /// Addresses and UUID of the machine.
     pub allocation: &'a MachineAllocation,
     pub node_cidr: Ipv4Net,
@@ -85,8 +88,40 @@ impl MachineConfig<'_> {
                 .iter()
                 .flat_map(|s| s.authorized_keys.clone())
                 .collect(),
+            keeps_host_keys: self.source.is_some_and(|source| source.node_cidr == self.node_cidr.to_string()),
         };
         Ok(cidata::image(&cloud_init.files()?)?)
+    }
+
+    /// Renders the job that makes the disks of a snapshot a node of the cluster.
+    pub fn resume(&self, source: &MachineSource) -> JobFiles {
+        let api_server = ipam::api_server_address(&self.node_cidr);
+        let text = |text: &Option<String>| text.clone().unwrap_or_default();
+        let metadata = &self.object.metadata;
+        resume::render(&Resume {
+            role: match self.role {
+                MachineRole::Worker => Role::Worker,
+                MachineRole::ControlPlane if source.address_index == source.etcd_address_index => Role::First,
+                MachineRole::ControlPlane => Role::ControlPlane,
+            },
+            machine: self.allocation.uid.clone(),
+            operation: source.restore_uid.clone().unwrap_or_else(|| text(&metadata.uid)),
+            node: self.name.to_owned(),
+            address: self.allocation.ip,
+            api_server,
+            etcd_address: ipam::address(&self.node_cidr, source.etcd_address_index).unwrap_or(api_server),
+            control_planes: source.control_plane_count,
+            old: Location {
+                node_cidr: source.node_cidr.clone(),
+                endpoint: source.endpoint.clone(),
+                ingress_domain: source.ingress_domain.clone(),
+            },
+            new: Location {
+                node_cidr: self.node_cidr.to_string(),
+                endpoint: self.cluster.shared_endpoint(api_server).host,
+                ingress_domain: names::ingress_domain(&text(&metadata.namespace), &text(&metadata.name)),
+            },
+        })
     }
 
     /// Renders the job that initializes the cluster on this machine.
@@ -153,7 +188,7 @@ impl MachineConfig<'_> {
         NodeInput {
             name: self.name.to_owned(),
             address: self.allocation.ip.into(),
-            provider_id: names::provider_id(self.host, &self.allocation.domain_uuid),
+            provider_id: self.provider_id.clone(),
             taints: taints.map(<[NodeTaint]>::to_vec),
             shares_kernel: self.cluster.shares_kernel,
         }

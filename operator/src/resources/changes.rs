@@ -1,15 +1,20 @@
 //! Predicates for watches. A controller reconciles its objects if one of these values changes on an object of
 //! another kind.
 
+use std::fmt::Debug;
+
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{ClusterUpgrade, DevCluster, DevMachine, HypervisorHost, KubernetesRelease};
+use seedbed_crds::{
+    ClusterRestore, ClusterUpgrade, DevCluster, DevMachine, HypervisorHost, KubernetesRelease,
+};
 
+use crate::resources::cluster::hibernation_stage;
 use crate::resources::conditions::HasConditions;
-use crate::resources::upgrade;
+use crate::resources::{restore, upgrade};
 
 /// Returns the values that machines and pools depend on.
-pub fn of_cluster(cluster: &DevCluster) -> impl PartialEq + Send + use<> {
+pub fn of_cluster(cluster: &DevCluster) -> impl Debug + use<> {
     let status = cluster.status.as_ref();
     (
         (cluster.uid(), cluster.metadata.generation),
@@ -17,12 +22,13 @@ pub fn of_cluster(cluster: &DevCluster) -> impl PartialEq + Send + use<> {
         status.and_then(|s| s.host.clone()),
         status.is_some_and(|s| s.initialized),
         status.and_then(|s| s.timing_profile),
+        hibernation_stage(cluster),
         cluster.condition(condition::READY).is_some_and(|c| c.reason == Reason::RecoveringEtcd.as_str()),
     )
 }
 
 /// Returns the values that clusters, pools and upgrades depend on.
-pub fn of_machine(machine: &DevMachine) -> impl PartialEq + Send + use<> {
+pub fn of_machine(machine: &DevMachine) -> impl Debug + use<> {
     let status = machine.status.as_ref();
     let ready = machine.condition(condition::READY);
     (
@@ -38,17 +44,27 @@ pub fn of_machine(machine: &DevMachine) -> impl PartialEq + Send + use<> {
 
 /// Returns the values that clusters and releases depend on. Free resources change all the time, so they are
 /// not among them.
-pub fn of_host(host: &HypervisorHost) -> impl PartialEq + Send + use<> {
+pub fn of_host(host: &HypervisorHost) -> impl Debug + use<> {
     let ready = host.condition(condition::READY).map(|c| c.status.clone());
     (host.uid(), host.metadata.generation, ready)
 }
 
 /// Returns the values that clusters depend on. Machines wait for the files on their host themselves.
-pub fn of_release(release: &KubernetesRelease) -> impl PartialEq + Send + use<> {
+pub fn of_release(release: &KubernetesRelease) -> impl Debug + use<> {
     (release.uid(), release.metadata.generation)
 }
 
+/// Returns the values that the cluster of a restore, its pools and its machines depend on.
+pub fn of_restore(restore: &ClusterRestore) -> impl Debug + use<> {
+    (restore.uid(), restore::stage(restore), restore.metadata.finalizers.clone())
+}
+
 /// Returns the values that clusters and pools depend on.
-pub fn of_upgrade(upgrade: &ClusterUpgrade) -> impl PartialEq + Send + use<> {
-    (upgrade.uid(), upgrade::progress(upgrade), upgrade::updates_addons(upgrade))
+pub fn of_upgrade(upgrade: &ClusterUpgrade) -> impl Debug + use<> {
+    (
+        upgrade.uid(),
+        upgrade::progress(upgrade),
+        upgrade::updates_addons(upgrade),
+        upgrade::waits_for_approval(upgrade),
+    )
 }

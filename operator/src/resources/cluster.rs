@@ -1,9 +1,13 @@
 //! Questions about a `DevCluster`.
 
+use jiff::Timestamp;
+use kube::ResourceExt;
 use seedbed_crds::conditions::condition;
-use seedbed_crds::{DevCluster, LocalReference};
+use seedbed_crds::{ClusterPowerState, DevCluster, HibernationStage, LocalReference};
 use seedbed_planner::allocation::Allocations;
+use seedbed_planner::names::WOKEN_ANNOTATION;
 use seedbed_planner::pod_network;
+use seedbed_planner::schedule::{self, Evaluation};
 
 use crate::resources::conditions::HasConditions;
 
@@ -32,4 +36,33 @@ pub fn has_addons(cluster: &DevCluster) -> bool {
     // The condition remembers add-ons that the spec no longer has.
     let had_addons = cluster.condition(condition::ADDONS_READY).is_some();
     !cluster.spec.addons.is_empty() || had_addons || pod_network::release(cluster.spec.cni.type_).is_some()
+}
+
+/// Returns the stage of hibernation; none if the cluster runs. A cluster that has lost its status is not woken by that.
+pub fn hibernation_stage(cluster: &DevCluster) -> Option<HibernationStage> {
+    match cluster.status.as_ref().filter(|status| status.observed_generation.is_some()) {
+        Some(status) => status.hibernation.as_ref().map(|hibernation| hibernation.stage),
+        None => (cluster.spec.power_state == Some(ClusterPowerState::Hibernated))
+            .then_some(HibernationStage::StoppingWorkers),
+    }
+}
+
+/// Returns true if the cluster's machines hold no memory.
+pub fn is_hibernated(cluster: &DevCluster) -> bool {
+    hibernation_stage(cluster) == Some(HibernationStage::Hibernated)
+}
+
+/// Evaluates the cluster's schedules. The error names the field that is invalid.
+pub fn evaluate_schedules(cluster: &DevCluster, now: Timestamp) -> Result<Evaluation, String> {
+    let Some(hibernation) = &cluster.spec.hibernation else { return Ok(Evaluation::default()) };
+    let parse = |text: &String| {
+        text.parse().map_err(|_| {
+            format!(
+                "annotation {WOKEN_ANNOTATION}: found {text:?}, expected a time such as 2026-01-31T22:00:00Z"
+            )
+        })
+    };
+    let woken: Option<Timestamp> = cluster.annotations().get(WOKEN_ANNOTATION).map(parse).transpose()?;
+    let created = cluster.creation_timestamp().map(|created| created.0);
+    schedule::evaluate(&hibernation.schedules, woken.max(created).unwrap_or_default(), now)
 }

@@ -1,7 +1,8 @@
 //! Conditions of all kinds.
 
 use seedbed_crds::{
-    ClusterUpgrade, Condition, DevCluster, DevMachine, HypervisorHost, KubernetesRelease, NodePool,
+    ClusterRestore, ClusterSnapshot, ClusterUpgrade, Condition, DevCluster, DevMachine, HypervisorHost,
+    KubernetesRelease, NodePool,
 };
 
 /// An object whose status has conditions.
@@ -24,7 +25,16 @@ macro_rules! has_conditions {
     };
 }
 
-has_conditions!(ClusterUpgrade, DevCluster, NodePool, DevMachine, HypervisorHost, KubernetesRelease);
+has_conditions!(
+    ClusterRestore,
+    ClusterSnapshot,
+    ClusterUpgrade,
+    DevCluster,
+    NodePool,
+    DevMachine,
+    HypervisorHost,
+    KubernetesRelease
+);
 
 pub fn find<'a>(conditions: &'a [Condition], type_: &str) -> Option<&'a Condition> {
     conditions.iter().find(|c| c.type_ == type_)

@@ -1,16 +1,55 @@
 //! Questions about a `DevMachine`.
 
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
 use kube::ResourceExt;
+use kube::api::ObjectMeta;
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{BootstrapPhase, BootstrapStatus, DevCluster, DevMachine, MachineRole, MachineSize};
-use seedbed_planner::allocation::Allocations;
+use seedbed_crds::{
+    BootstrapPhase, BootstrapStatus, DevCluster, DevMachine, MachineRole, MachineSize, PowerState,
+};
+use seedbed_crds::{DevMachineSpec, NodePool};
+use seedbed_planner::allocation::{Allocations, MachineAllocation};
 use seedbed_planner::format::{self, NewerFormat};
-use seedbed_planner::machine::is_last_attempt;
+use seedbed_planner::machine::{is_last_attempt, resumes};
 use seedbed_planner::machine_template::{annotation, has_settings};
 use seedbed_planner::names;
 
 use crate::kube_ext::metadata;
 use crate::resources::conditions::HasConditions;
+
+/// Returns the machine with this index in the pool, or else in the control plane.
+pub fn new(
+    cluster: &DevCluster,
+    pool: Option<&NodePool>,
+    index: u32,
+    spec: DevMachineSpec,
+    annotations: BTreeMap<String, String>,
+) -> DevMachine {
+    let mut labels = metadata::cluster_labels(cluster);
+    labels.insert(names::ROLE_LABEL.to_owned(), names::role_label(spec.role).to_owned());
+    labels.extend(pool.map(|pool| (names::POOL_LABEL.to_owned(), pool.name_any())));
+    let (name, owners) = match pool {
+        Some(pool) => (
+            names::worker(&pool.name_any(), index),
+            [metadata::owner_reference(pool), metadata::non_controller_owner_ref(cluster)],
+        ),
+        None => {
+            (names::control_plane(&cluster.name_any(), index), [metadata::owner_reference(cluster), None])
+        }
+    };
+    let metadata = ObjectMeta {
+        name: Some(name),
+        namespace: cluster.metadata.namespace.clone(),
+        labels: Some(labels),
+        annotations: Some(annotations),
+        finalizers: Some(vec![names::FINALIZER.to_owned()]),
+        owner_references: Some(owners.into_iter().flatten().collect()),
+        ..ObjectMeta::default()
+    };
+    DevMachine { metadata, spec, status: None }
+}
 
 /// Returns the control plane machines among the machines of a cluster, in the order in which they are upgraded.
 pub fn control_planes(machines: &[DevMachine]) -> Vec<&DevMachine> {
@@ -29,6 +68,19 @@ pub fn is_allocated(machine: &DevMachine) -> bool {
     machine.status.as_ref().is_some_and(|status| status.provider_id.is_some())
 }
 
+/// Returns the IP address of the machine; none before it has one.
+pub fn address(machine: &DevMachine) -> Option<Ipv4Addr> {
+    machine.status.as_ref()?.addresses.iter().find_map(|found| found.address.parse().ok())
+}
+
+/// Returns true if the machine has reported that it is off, and stays off until its cluster wakes.
+pub fn is_hibernated(machine: &DevMachine) -> bool {
+    if machine.metadata.deletion_timestamp.is_some() {
+        return machine.status.as_ref().is_some_and(|status| status.power_state == Some(PowerState::Off));
+    }
+    machine.condition(condition::READY).is_some_and(|ready| ready.reason == Reason::Hibernated.as_str())
+}
+
 /// Returns the progress of kubeadm on the machine; none if it has not started.
 pub fn bootstrap(machine: &DevMachine) -> Option<&BootstrapStatus> {
     machine.status.as_ref()?.bootstrap.as_ref()
@@ -44,6 +96,50 @@ pub fn lacks_allocation(machine: &DevMachine, allocations: &Allocations) -> bool
 /// Returns true if kubeadm succeeded on the machine.
 pub fn is_bootstrapped(machine: &DevMachine) -> bool {
     bootstrap(machine).is_some_and(|bootstrap| bootstrap.phase == BootstrapPhase::Succeeded)
+}
+
+/// Returns true if the machine has the disks of a snapshot, and their node has not started yet.
+pub fn is_resuming(machine: &DevMachine) -> bool {
+    machine.spec.source.is_some()
+        && !is_bootstrapped(machine)
+        && machine.status.as_ref().is_none_or(|status| status.node.is_none())
+        && bootstrap(machine).is_none_or(|bootstrap| resumes(bootstrap.attempt))
+}
+
+/// Returns true if the machine's disks hold a node, or held one that somebody has deleted from the cluster.
+pub fn has_data(machine: &DevMachine) -> bool {
+    !is_lost(machine)
+        && (is_bootstrapped(machine)
+            || bootstrap(machine).is_some_and(|bootstrap| !resumes(bootstrap.attempt))
+            || machine.status.as_ref().is_some_and(|status| status.node.is_some()))
+}
+
+/// Returns true if the cluster last said that the machine's node is Ready, whatever the host says.
+pub fn has_ready_node(machine: &DevMachine) -> bool {
+    machine.condition(condition::NODE_READY).is_some_and(|ready| ready.status == "True")
+}
+
+/// Returns `spec.providerID` of the machine's node.
+pub fn provider_id(machine: &DevMachine, allocation: &MachineAllocation) -> String {
+    match &machine.spec.source {
+        Some(source) => source.provider_id.clone(),
+        None => names::provider_id(&machine.spec.host_ref.name, &allocation.domain_uuid),
+    }
+}
+
+/// Returns the names of the volumes with the machine's data, the root disk first.
+pub fn disk_volumes(machine: &DevMachine, has_short_names: bool) -> Vec<String> {
+    let (namespace, name, uid) =
+        (metadata::namespace(machine), metadata::name(machine), metadata::uid(machine));
+    let mut volumes = vec![names::root_volume(&namespace, &name, &uid, has_short_names)];
+    volumes.extend(names::extra_volumes(
+        &namespace,
+        &name,
+        &uid,
+        has_short_names,
+        machine.spec.machine.extra_disks.len(),
+    ));
+    volumes
 }
 
 /// Returns true if the machine is a node and is not being deleted.

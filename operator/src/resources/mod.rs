@@ -6,6 +6,8 @@ pub mod conditions;
 pub mod deletion;
 pub mod machine;
 pub mod release;
+pub mod restore;
+pub mod snapshot;
 pub mod timing_profile;
 pub mod upgrade;
 pub mod worker_readiness;

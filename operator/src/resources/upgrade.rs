@@ -118,6 +118,11 @@ pub fn progress(upgrade: &ClusterUpgrade) -> (bool, Option<Outcome>) {
     (false, outcome)
 }
 
+/// Returns true if the upgrade has reached the step that a user has to approve.
+pub fn waits_for_approval(upgrade: &ClusterUpgrade) -> bool {
+    upgrade.condition(condition::SUCCEEDED).is_some_and(|c| c.reason == Reason::WaitingForApproval.as_str())
+}
+
 /// Returns the UID of the cluster on which the upgrade was started.
 pub fn started_on(upgrade: &ClusterUpgrade) -> Option<String> {
     JournalEntry::from_status(upgrade).map(|entry| entry.cluster_uid)

@@ -31,6 +31,7 @@ pub fn empty_host() -> InMemoryHypervisor {
         memory_bytes: 1,
         pool_capacity_bytes: 1 << 40,
         pool_available_bytes: 1 << 40,
+        disk_copies: seedbed_hypervisor::CopyMethod::Overlay,
     };
     InMemoryHypervisor::new(info, Arc::new(NoGuests))
 }

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     fs,
+    net::SocketAddr,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -81,11 +82,7 @@ impl Instance {
             let name = archive.file_name().unwrap_or_default().to_string_lossy().into_owned();
             let revision = revision_of(&[&archive])?;
             if loaded.get(&name) != Some(&revision) {
-                // Nodes pull these when they need them, and find them under their path alone.
-                for image in images_in(&archive)? {
-                    copy(&image.source, &reference(settings, &image_names::split(&image.name).1))?;
-                    names.push(image.name);
-                }
+                names.extend(push(&archive, settings.registry_listener())?);
                 loaded.insert(name, revision);
                 files::write_for_owner(
                     &record,
@@ -96,6 +93,21 @@ impl Instance {
         }
         Ok(names)
     }
+}
+
+/// Copies the images of an archive to the registry at this address, and returns their names. Nodes pull these when they need them, and
+/// find them under their path alone.
+pub(crate) fn push(archive: &Path, registry: SocketAddr) -> Result<Vec<String>> {
+    let mut names = Vec::new();
+    for image in images_in(archive)? {
+        copy(&image.source, &format!("docker://{registry}/{}", image_names::split(&image.name).1))?;
+        names.push(image.name);
+    }
+    Ok(names)
+}
+
+pub(crate) fn names_in(archive: &Path) -> Result<Vec<String>> {
+    Ok(images_in(archive)?.into_iter().map(|image| image.name).collect())
 }
 
 /// Returns an image of the registry as an argument of skopeo.

@@ -27,7 +27,7 @@ pub(crate) fn record_seed_uid(instance: &Instance, kubectl: &Kubectl) -> Result<
 
 /// The domains with a disk in the instance's storage pool.
 pub(crate) struct PoolDomains {
-    owned: Vec<String>,
+    pub(crate) owned: Vec<String>,
     /// Domains without an owner: their clusters retained them.
     pub(crate) retained: Vec<String>,
 }
@@ -65,7 +65,7 @@ fn stop_machine(instance: &Instance, settings: &Settings, domain: &str) -> Resul
     virsh(instance, settings, "stop a domain of this instance", &["destroy", domain]).map(drop)
 }
 
-fn has_containers(settings: &Settings) -> bool {
+pub(crate) fn has_containers(settings: &Settings) -> bool {
     settings.libvirt_uri() == MachineType::Container.uri()
 }
 

@@ -101,7 +101,7 @@ pub(crate) fn registry_unit(
     })
 }
 
-fn configuration_of(data: &Path, address: SocketAddr, upstream: Option<&str>) -> Value {
+pub(crate) fn configuration_of(data: &Path, address: SocketAddr, upstream: Option<&str>) -> Value {
     let mut configuration = json!({
         "version": "0.1",
         "log": {"level": "warn", "accesslog": {"disabled": true}},

@@ -2,7 +2,13 @@
 //!
 //! `up` and `down` use it, because they have to reach the seed also while nothing forwards its port to the machine.
 
-use std::{collections::BTreeMap, path::PathBuf, process::Command};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
 
 use serde_json::Value;
 
@@ -65,6 +71,22 @@ impl Kubectl {
             }
         }
         Ok(list?["items"].as_array().cloned().unwrap_or_default())
+    }
+
+    /// Waits until the API server serves the CRDs in a directory, and returns their number.
+    pub(crate) fn wait_for_crds(&self, dir: &Path) -> Result<usize> {
+        let arguments =
+            ["wait", "--for=condition=Established", "--timeout=60s", "-f", &dir.display().to_string()];
+        let deadline = Instant::now() + Duration::from_mins(1);
+        loop {
+            match self.run("wait for the CRDs", &arguments) {
+                // kubectl fails at once for a CRD that has no conditions yet.
+                Err(Error::Command { .. }) if Instant::now() < deadline => {
+                    thread::sleep(Duration::from_millis(200));
+                }
+                result => return Ok(result?.lines().count()),
+            }
+        }
     }
 
     /// Returns an object with the managers of its fields, or `None` if it does not exist.

@@ -95,15 +95,23 @@ pub(crate) fn choose(
         Some(MachineType::Container | MachineType::Emulated) => None,
     };
     let machines = decide(requested, kvm.as_ref(), has_lxc)?;
-    let length = pool.as_os_str().len();
-    if machines.type_ == MachineType::Container && length > MAX_POOL_PATH_BYTES {
-        return Err(Error::unexpected(
-            format!("the path {} for container machines", pool.display()),
-            format!("{length} bytes"),
-            format!("at most {MAX_POOL_PATH_BYTES}: choose a shorter name for the instance"),
-        ));
+    if machines.type_ == MachineType::Container {
+        check_pool_path(pool, "a shorter name for the instance")?;
     }
     Ok(machines)
+}
+
+/// Fails if the directory of a pool is too long for container machines. The error advises `remedy`.
+pub(crate) fn check_pool_path(pool: &Path, remedy: &str) -> Result<()> {
+    let length = pool.as_os_str().len();
+    if length <= MAX_POOL_PATH_BYTES {
+        return Ok(());
+    }
+    Err(Error::unexpected(
+        format!("the path {} for container machines", pool.display()),
+        format!("{length} bytes"),
+        format!("at most {MAX_POOL_PATH_BYTES}: choose {remedy}"),
+    ))
 }
 
 /// Loads the kernel module that Services need on container machines, because containers cannot load it. The

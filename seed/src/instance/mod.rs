@@ -132,6 +132,19 @@ impl Settings {
         self.port(4)
     }
 
+    /// Returns the loopback port of Argo CD's web page and API.
+    pub fn argocd_port(&self) -> u16 {
+        self.port(3)
+    }
+
+    pub fn prometheus_port(&self) -> u16 {
+        self.port(6)
+    }
+
+    pub fn grafana_port(&self) -> u16 {
+        self.port(7)
+    }
+
     pub(crate) fn port(&self, number: u16) -> u16 {
         first_port(self.slot) + number
     }

@@ -31,6 +31,11 @@ pub(crate) fn first_port(slot: u8) -> u16 {
     FIRST_PORT + u16::from(slot) * PORTS_PER_SLOT
 }
 
+/// Returns the first of the ports that only the instance's own processes use. They follow the ports of all slots.
+pub(crate) fn first_inner_port(slot: u8) -> u16 {
+    first_port(MAX_SLOTS + slot)
+}
+
 /// Returns the second octet of a slot's address range.
 pub(crate) fn second_octet(slot: u8) -> u8 {
     FIRST_OCTET + slot

@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 use crate::{
-    components::{boot, control_plane::READY_TIMEOUT, libvirt_cleanup, registry},
+    components::{argocd, boot, control_plane::READY_TIMEOUT, libvirt_cleanup, registry},
     error::{Error, Result},
     instance::{
         Instance, LibvirtMode, Settings,
@@ -84,6 +84,7 @@ impl Instance {
             delete_clusters(self, settings, options.timeout, progress)?;
         }
         self.check_no_machine_is_left(settings, options.force, progress)?;
+        stop_argocd(self, settings)?;
         boot::disable(self)?;
         let stopped = SupervisorHandle::new(self).stop()?;
         let outcome = match stopped {
@@ -152,6 +153,10 @@ impl Instance {
     }
 }
 
+fn stop_argocd(instance: &Instance, settings: &Settings) -> Result<()> {
+    if instance.repository()?.is_some() { argocd::stop(instance, settings) } else { Ok(()) }
+}
+
 fn remove_tree(dir: &Path) -> Result<()> {
     match fs::remove_dir_all(dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Error::file("remove", dir)(error)),
@@ -174,6 +179,8 @@ fn delete_clusters(
         progress.finish("clusters", &Outcome::Unchanged("none".to_owned()));
         return Ok(());
     }
+    // It would create them again.
+    stop_argocd(instance, settings)?;
     progress.update("clusters", &format!("deleting {}", cluster_names(&found).join(", ")));
     let arguments = ["delete", CLUSTERS, "--all", "--all-namespaces", "--wait=false"];
     kubectl.run("delete the clusters", &arguments)?;

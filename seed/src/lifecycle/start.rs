@@ -1,7 +1,7 @@
 //! Starts the processes of an existing instance again, for example after a reboot of the machine.
 
 use crate::{
-    components::{control_plane, libvirt, registry},
+    components::{argocd, control_plane, libvirt, pool_image, registry},
     error::Result,
     instance::{
         Instance, LibvirtMode, Settings,
@@ -41,6 +41,7 @@ impl Instance {
             return Ok(false);
         }
         if settings.mode == LibvirtMode::Namespace {
+            pool_image::mount(self)?;
             Namespaces::new(self).create()?;
         }
         if settings.mode != LibvirtMode::None {
@@ -48,6 +49,9 @@ impl Instance {
                 machines::load_modules()?;
             }
             registry::add_address(self, settings)?;
+        }
+        if self.repository()?.is_some() {
+            argocd::close_metrics_port(self, settings)?;
         }
         supervisor.ensure(&self.bin_dir().join(programs::PLUGIN))?;
         if settings.mode != LibvirtMode::None {

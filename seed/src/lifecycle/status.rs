@@ -5,6 +5,7 @@ use std::{env, path::Path, process::Command, thread, time::Duration};
 use nix::{sys::signal::Signal, unistd::geteuid};
 
 use crate::{
+    components::{argocd, monitoring},
     error::Result,
     instance::{Instance, LibvirtMode, Settings, unit::Unit},
     supervisor::SupervisorHandle,
@@ -15,6 +16,11 @@ impl Instance {
     /// Returns the names and process IDs of the running processes, including `supervisor`.
     pub fn processes(&self) -> Result<Vec<(String, i32)>> {
         SupervisorHandle::new(self).processes()
+    }
+
+    /// Returns the names and addresses of the instance's web pages.
+    pub fn web_pages(&self, settings: &Settings) -> Vec<(&'static str, String)> {
+        argocd::web_page(self, settings).into_iter().chain(monitoring::web_pages(self, settings)).collect()
     }
 
     /// Returns a unit's process if it is running.
@@ -33,6 +39,17 @@ impl Instance {
             }
         }
         Ok(running.is_some())
+    }
+
+    /// Runs `work` while the unit is stopped. The unit runs again after the next start of the supervisor, also if this process is killed.
+    pub(crate) fn without_unit(&self, name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
+        let Some(unit) = Unit::read_all(self)?.into_iter().find(|unit| unit.name == name) else {
+            return work();
+        };
+        let stopped = self.stop_unit(name);
+        // The supervisor reads the file only when it is told to.
+        unit.write(self)?;
+        stopped.and_then(|_| work())
     }
 
     /// Returns a command with the environment of the user's shell, except `PATH`.

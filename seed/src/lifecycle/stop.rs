@@ -1,9 +1,10 @@
 //! Stops everything that an instance runs, and keeps its data.
 
 use crate::{
-    components::libvirt_cleanup,
+    components::{libvirt_cleanup, pool_image, shutdown},
     error::{Error, Result},
     instance::{Instance, LibvirtMode, Settings, namespace::Namespaces},
+    lifecycle::up::OPERATOR_UNIT,
     network::inbound,
     progress::{Outcome, ProgressReporter},
     supervisor::SupervisorHandle,
@@ -11,13 +12,19 @@ use crate::{
 };
 
 impl Instance {
-    /// Stops all processes of the instance, then its machines, as a power cut would. Keeps all disks, so that
+    /// Shuts the machines down, or with `force` cuts their power, and stops all processes of the instance. Keeps all disks, so that
     /// [`Instance::start`] brings the clusters back.
-    pub fn stop(&self, progress: &mut dyn ProgressReporter) -> Result<()> {
+    pub fn stop(&self, force: bool, progress: &mut dyn ProgressReporter) -> Result<()> {
         let _lock = self.lock_and_report(progress)?;
         let settings = self.existing_settings()?;
         self.check_called_from_outside()?;
-        // The operator would start the machines again, so it has to stop first.
+        if !force && settings.mode != LibvirtMode::None && SupervisorHandle::new(self).running()?.is_some() {
+            // The operator would start the machines again.
+            let result = self.without_unit(OPERATOR_UNIT, || shutdown::shut_down(self, &settings, progress));
+            if let Err(error) = result {
+                progress.update("machines", &format!("cutting their power: {error}"));
+            }
+        }
         let mut stopped = SupervisorHandle::new(self).stop()? > 0;
         match settings.mode {
             LibvirtMode::Namespace => stopped |= self.remove_namespaces(&settings)?,
@@ -53,6 +60,7 @@ impl Instance {
         inbound::disconnect(settings)?;
         let existed = Namespaces::new(self).remove()?;
         containers::kill_all(&self.dir())?;
+        pool_image::unmount(self)?;
         Ok(existed)
     }
 }

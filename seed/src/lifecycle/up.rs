@@ -6,7 +6,10 @@ use serde_json::Value;
 
 use crate::{
     components::{
-        boot, control_plane, field_owners, libvirt, libvirt_cleanup, manifests, registry, registry_cache,
+        argocd::{self, GitOps},
+        argocd_objects, boot, control_plane, field_owners, libvirt, libvirt_cleanup, manifests,
+        monitoring::{self, Monitoring},
+        pool_image, registry, registry_cache,
         simulator::{self, SIMULATOR_UNIT},
     },
     error::Result,
@@ -18,7 +21,7 @@ use crate::{
         programs, releases,
         unit::{Unit, revision_of},
     },
-    network::{dns, firewall, hosts_file, inbound, outbound},
+    network::{dns, firewall, hosts_file, inbound, outbound, publishers},
     progress::{Outcome, ProgressReporter},
     supervisor::SupervisorHandle,
 };
@@ -56,6 +59,10 @@ pub struct UpOptions {
     pub hosts_file: Option<PathBuf>,
     /// Starts the instance when the machine boots, if systemd runs the machine.
     pub start_at_boot: bool,
+    /// Runs Argo CD. Without it, an Argo CD of the instance is removed, and its clusters stay.
+    pub gitops: Option<GitOps>,
+    /// Runs Prometheus and Grafana. Without it, they stop.
+    pub monitoring: Option<Monitoring>,
 }
 
 /// A running instance.
@@ -91,6 +98,9 @@ impl Instance {
             progress.update("instance", &format!("only its owner may enter {root}; if the machine's libvirt cannot read disks there, run `chmod o+x {root}`"));
         }
         let _lock = self.lock_and_report(progress)?;
+        if let Some(gitops) = &options.gitops {
+            self.check_repository(&gitops.repository)?;
+        }
         let mut settings = self.load_or_create_settings(options.mode)?;
         if let (LibvirtMode::System | LibvirtMode::Namespace, Some(release)) =
             (settings.mode, options.releases.first())
@@ -118,6 +128,24 @@ impl Instance {
         let changed = run.changed;
         Ok(LocalCluster { instance: self.clone(), settings, changed })
     }
+
+    /// Adds the release in this directory to the running instance.
+    pub fn add_release(&self, release: &Path, progress: &mut dyn ProgressReporter) -> Result<Outcome> {
+        let _lock = self.lock_and_report(progress)?;
+        apply_release(self, &Kubectl::new(self, &self.existing_settings()?), release)
+    }
+}
+
+fn apply_release(instance: &Instance, kubectl: &Kubectl, release: &Path) -> Result<Outcome> {
+    let new = releases::keep(instance, release)?;
+    let name = new["metadata"]["name"].as_str().unwrap_or_default();
+    // The digests of a release cannot be changed.
+    let existing = kubectl.find_with_managers("kubernetesrelease", name)?;
+    if existing.is_some_and(|existing| manifests::is_rebuilt(&existing["spec"], &new["spec"])) {
+        kubectl.run("delete the outdated KubernetesRelease", &["delete", "kubernetesrelease", name])?;
+    }
+    let changed = kubectl.apply("create the KubernetesRelease", &Manifest::Text(new.to_string()))?;
+    Ok(Outcome::new(!changed.is_empty(), format!("KubernetesRelease {name}")))
 }
 
 struct UpRun<'a> {
@@ -156,12 +184,30 @@ impl UpRun<'_> {
             self.step("host", Self::host)?;
         }
         for dir in self.options.releases.clone() {
-            self.step("release", |run| run.release(&dir))?;
+            self.step("release", |run| apply_release(run.instance, &run.kubectl, &dir))?;
         }
         if let Some(program) = self.options.operator.clone() {
             self.step("operator", |run| run.operator(&program))?;
         }
         self.publish_names()?;
+        if self.settings.mode != LibvirtMode::None && self.options.operator.is_some() {
+            self.supervise(&[publishers::ports_unit(self.instance)?])?;
+        }
+        match &self.options.gitops {
+            Some(gitops) => self.step("gitops", |run| run.start_argocd(gitops))?,
+            None if self.instance.repository()?.is_some() => self.step("gitops", Self::remove_argocd)?,
+            None => {}
+        }
+        match &self.options.monitoring {
+            Some(wanted) => self.step("monitoring", |run| run.start_monitoring(wanted))?,
+            None if self.instance.has_prometheus() => self.step("monitoring", |run| {
+                Ok(Outcome::new(
+                    monitoring::stop(run.instance)?,
+                    "stopped; the data stays until `down`".to_owned(),
+                ))
+            })?,
+            None => {}
+        }
         if self.options.start_at_boot && boot::is_systemd_running() {
             self.step("boot", |run| Ok(run.boot()))?;
         }
@@ -187,6 +233,13 @@ impl UpRun<'_> {
         credentials::write_kubeconfigs(self.instance, self.settings)?;
         let network = match self.settings.mode {
             LibvirtMode::Namespace => {
+                if let Some(why) = pool_image::create(self.instance, self.settings)? {
+                    self.progress.update(
+                        "pool",
+                        &format!("new machines and snapshots will be full copies of disks: {why}"),
+                    );
+                }
+                pool_image::mount(self.instance)?;
                 let namespaces = Namespaces::new(self.instance);
                 let is_new = namespaces.create()?;
                 changed |= is_new;
@@ -263,14 +316,10 @@ impl UpRun<'_> {
 
     fn crds(&mut self, dir: &Path) -> Result<Outcome> {
         let changed = self.apply("install the CRDs", &Manifest::Path(dir.to_owned()))?;
-        let dir = dir.display().to_string();
-        let arguments = ["wait", "--for=condition=Established", "--timeout=60s", "-f", &dir];
-        let established = self.kubectl.run("wait for the CRDs", &arguments)?;
+        let established = self.kubectl.wait_for_crds(dir)?;
         Ok(match changed.len() {
-            0 => Outcome::Unchanged(format!("{} established", established.lines().count())),
-            number => {
-                Outcome::Changed(format!("{number} installed, {} established", established.lines().count()))
-            }
+            0 => Outcome::Unchanged(format!("{established} established")),
+            number => Outcome::Changed(format!("{number} installed, {established} established")),
         })
     }
 
@@ -302,19 +351,6 @@ impl UpRun<'_> {
             field_owners::leave_to_others(&mut host, &existing, FIELD_MANAGER);
         }
         self.apply("create the HypervisorHost", &Manifest::Text(host.to_string()))
-    }
-
-    fn release(&mut self, release: &Path) -> Result<Outcome> {
-        let new = releases::keep(self.instance, release)?;
-        let name = new["metadata"]["name"].as_str().unwrap_or_default();
-        // The digests of a release cannot be changed.
-        let existing = self.kubectl.find_with_managers("kubernetesrelease", name)?;
-        if existing.is_some_and(|existing| manifests::is_rebuilt(&existing["spec"], &new["spec"])) {
-            self.kubectl
-                .run("delete the outdated KubernetesRelease", &["delete", "kubernetesrelease", name])?;
-        }
-        let changed = self.apply("create the KubernetesRelease", &Manifest::Text(new.to_string()))?;
-        Ok(Outcome::new(!changed.is_empty(), format!("KubernetesRelease {name}")))
     }
 
     /// Starts the process that makes names of clusters resolve on this machine, unless the instance's DNS server does that alone.
@@ -350,12 +386,13 @@ impl UpRun<'_> {
             "--identity",
             OPERATOR_UNIT,
         ];
+        let argocd = self.options.gitops.iter().flat_map(|_| ["--argocd-namespace", argocd::NAMESPACE]);
         let filter = self.options.operator_log_filter.iter();
         let unit = Unit {
             name: OPERATOR_UNIT.to_owned(),
             order: 40,
             program: program.display().to_string(),
-            arguments: arguments.map(str::to_owned).to_vec(),
+            arguments: arguments.into_iter().chain(argocd).map(str::to_owned).collect(),
             environment: filter.map(|filter| ("RUST_LOG".to_owned(), filter.clone())).collect(),
             in_namespace: self.settings.mode == LibvirtMode::Namespace,
             revision: revision_of(&[&program, &self.instance.operator_kubeconfig()])?,
@@ -363,6 +400,34 @@ impl UpRun<'_> {
         };
         let changed = self.supervise(&[unit])?;
         Ok(Outcome::new(!changed.is_empty(), format!("{}, metrics on {metrics}", source.display())))
+    }
+
+    fn start_argocd(&mut self, gitops: &GitOps) -> Result<Outcome> {
+        argocd::record(self.instance, Some(&gitops.repository))?;
+        let applied = argocd_objects::apply(&self.kubectl, gitops)?;
+        argocd::close_metrics_port(self.instance, self.settings)?;
+        let started = self.supervise(&argocd::units(self.instance, self.settings, gitops)?)?;
+        let what = format!(
+            "follows {}\n{}",
+            gitops.repository,
+            argocd::wait_until_ready(self.instance, self.settings)?
+        );
+        Ok(Outcome::new(applied || !started.is_empty(), what))
+    }
+
+    fn remove_argocd(&mut self) -> Result<Outcome> {
+        argocd::stop(self.instance, self.settings)?;
+        argocd_objects::delete(&self.kubectl)?;
+        argocd::record(self.instance, None)?;
+        Ok(Outcome::Changed("removed Argo CD; its clusters and their applications stay".to_owned()))
+    }
+
+    fn start_monitoring(&mut self, wanted: &Monitoring) -> Result<Outcome> {
+        let started = self.supervise(&monitoring::units(self.instance, self.settings, wanted)?)?;
+        monitoring::wait_until_ready(self.instance, self.settings)?;
+        let pages = monitoring::web_pages(self.instance, self.settings);
+        let pages: Vec<_> = pages.iter().map(|(name, url)| format!("{name} at {url}")).collect();
+        Ok(Outcome::new(!started.is_empty(), pages.join(", ")))
     }
 
     /// Everything else works without the service, so a failure is only reported.

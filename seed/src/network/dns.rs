@@ -10,10 +10,9 @@ use crate::{
     instance::{
         Instance, Settings,
         namespace::NAMES_DIR,
-        programs,
         unit::{Unit, revision_of},
     },
-    network::outbound,
+    network::{outbound, publishers::plugin_unit},
     system::{command, host},
 };
 
@@ -25,6 +24,9 @@ const UNIT: &str = "dns";
 
 /// The zones of all clusters: that of machines, and that of ingresses.
 const ZONES: [&str; 2] = ["seedbed", "seedbed.test"];
+
+/// The name at which nodes and pods reach this machine.
+const MACHINE_NAME: &str = "host.seedbed.internal";
 
 /// libvirt's hook for networks.
 pub(crate) const HOOK: &str = include_str!("network_hook.sh");
@@ -49,6 +51,8 @@ pub(crate) fn unit(settings: &Settings) -> Result<Unit> {
         "--no-resolv".to_owned(),
         format!("--server={}", outbound::NAME_SERVER),
         format!("--servers-file={NAMES_DIR}/servers"),
+        format!("--address=/{MACHINE_NAME}/{}", settings.outer_address()),
+        format!("--local=/{MACHINE_NAME}/"),
     ];
     Ok(Unit {
         name: UNIT.to_owned(),
@@ -83,17 +87,8 @@ pub(crate) fn zones() -> Vec<String> {
 
 /// Returns the unit that follows the clusters and makes their names resolve on this machine.
 pub(crate) fn publisher_unit(instance: &Instance) -> Result<Unit> {
-    let program = instance.programs_dir().join(programs::PLUGIN);
-    Ok(Unit {
-        name: PUBLISHER_UNIT.to_owned(),
-        order: 50,
-        program: program.display().to_string(),
-        arguments: ["--instance", instance.name(), "publish-names"].map(str::to_owned).to_vec(),
-        environment: [("SEEDBED_STATE".to_owned(), instance.root().display().to_string())].into(),
-        in_namespace: false,
-        revision: format!("{} {:?}", revision_of(&[&program])?, instance.hosts_file()),
-        stop_timeout_seconds: 5,
-    })
+    let unit = plugin_unit(instance, PUBLISHER_UNIT, "publish-names")?;
+    Ok(Unit { revision: format!("{} {:?}", unit.revision, instance.hosts_file()), ..unit })
 }
 
 /// Returns true if the programs of this machine look names up through systemd-resolved.

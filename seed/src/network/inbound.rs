@@ -20,6 +20,12 @@ impl Settings {
         format!("seedbed-{}", self.slot)
     }
 
+    /// Returns the address of the interface on the machine.
+    pub(crate) fn outer_address(&self) -> Ipv4Addr {
+        let [outer, _] = self.link_addresses();
+        outer
+    }
+
     /// Returns the address of the interface inside the namespace.
     pub(crate) fn inner_address(&self) -> Ipv4Addr {
         let [_, inner] = self.link_addresses();

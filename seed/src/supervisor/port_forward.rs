@@ -1,4 +1,4 @@
-//! Forwards connections from the machine's loopback interface to the instance's seed, operator and registry, and from a
+//! Forwards connections from the machine's loopback interface to the instance's seed, operator, registry and web pages, and from a
 //! socket to its libvirt.
 //!
 //! These listen on the loopback interface of the instance's network namespace, so that other computers and the clusters'
@@ -50,6 +50,13 @@ pub(crate) fn serve(instance: &Instance, settings: &Settings) -> Result<()> {
     for port in [settings.api_port(), settings.metrics_port(), settings.registry_port()] {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         forward(address, address, Some(&namespace))?;
+    }
+    for port in [settings.argocd_port(), settings.prometheus_port(), settings.grafana_port()] {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        // Most instances do not need these. `up` reports a page that does not answer.
+        if let Err(error) = forward(address, address, Some(&namespace)) {
+            log_line(&error.to_string());
+        }
     }
     Ok(())
 }

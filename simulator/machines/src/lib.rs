@@ -28,6 +28,7 @@ mod machines;
 mod manifests;
 mod node;
 mod pod_controllers;
+mod resume;
 mod state;
 mod timing;
 mod upgrade;

@@ -9,7 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use seedbed_guest_agent::simulated::{Identity, SimulatedGuest, StartedJob};
 use seedbed_hypervisor::DomainSpec;
 use seedbed_hypervisor::in_memory::{GuestRuntime, InMemoryHypervisor};
-use seedbed_kubeadm::{etcd_recovery, node_images, node_settings};
+use seedbed_kubeadm::{etcd_recovery, node_images, node_settings, resume};
 
 use crate::state::{
     ApiServerListener, Boot, Cluster, Disk, Failure, GuestInfo, Inner, RunningMachine, SimulatedMachines,
@@ -223,6 +223,7 @@ impl SimulatedMachines {
         let fails = failure.is_some();
         match upgrade {
             Some(script) => self.start_upgrade(boot, token, script, fails),
+            None if job.script.starts_with(resume::FIRST_LINE) => self.start_resume(boot, job, fails),
             None if job.script.starts_with(etcd_recovery::FIRST_LINE) => {
                 self.rebuild_etcd(boot, token, fails);
             }
@@ -364,8 +365,13 @@ impl GuestRuntime for SimulatedMachines {
         let mut state = self.lock();
         if !state.running.values().any(|running| running.disk == volume) {
             state.disk_snapshots.remove(volume);
+            state.unresumed.remove(volume);
             state.disks.remove(volume);
         }
+    }
+
+    fn volume_copied(&self, source: &str, copy: &str) {
+        self.copy_disk(source, copy);
     }
 
     fn snapshot_created(&self, volume: &str) {

@@ -32,8 +32,10 @@ pub(crate) struct Inner {
 pub(crate) struct State {
     /// Content of the root volumes, by volume name.
     pub(crate) disks: BTreeMap<String, Disk>,
-    /// Snapshots of the root volumes, by volume name.
+    /// Snapshots and copies of the root volumes, by volume name.
     pub(crate) disk_snapshots: BTreeMap<String, DiskSnapshot>,
+    /// What the volumes that were created from a copy contain, until a job makes them nodes.
+    pub(crate) unresumed: BTreeMap<String, DiskSnapshot>,
     pub(crate) running: BTreeMap<String, RunningMachine>,
     pub(crate) boot_count: u64,
     /// Number of API server processes that were started.

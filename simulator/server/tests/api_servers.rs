@@ -44,7 +44,7 @@ fn client(
         key_pem: certificate.key_pem,
     };
     let key = ClusterKey { namespace: "default".to_owned(), name: "demo".to_owned() };
-    connect(&key, &access, LIMIT).unwrap()
+    connect(&key, &access, LIMIT).unwrap().client()
 }
 
 fn api() -> ApiServer {

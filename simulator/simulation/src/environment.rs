@@ -439,6 +439,7 @@ fn host(
         memory_bytes: settings.memory_bytes,
         pool_capacity_bytes: 1 << 42,
         pool_available_bytes: 1 << 42,
+        disk_copies: seedbed_hypervisor::CopyMethod::Overlay,
     };
     let simulated = Arc::new(InMemoryHypervisor::new(facts, Arc::new(machines.clone())));
     machines.set_host(&simulated);
@@ -468,9 +469,11 @@ impl Timers for VirtualTimers {
     }
 }
 
-const KINDS: [(&str, &str, bool); 6] = [
+const KINDS: [(&str, &str, bool); 8] = [
     ("HypervisorHost", "hypervisorhosts", false),
     ("KubernetesRelease", "kubernetesreleases", false),
+    ("ClusterSnapshot", "clustersnapshots", true),
+    ("ClusterRestore", "clusterrestores", true),
     ("DevCluster", "devclusters", true),
     ("NodePool", "nodepools", true),
     ("DevMachine", "devmachines", true),

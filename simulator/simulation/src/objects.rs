@@ -58,7 +58,8 @@ pub fn host(name: &str, range: &str) -> Value {
     with_defaults::<HypervisorHost>(json!({
         "apiVersion": "seedbed.dev/v1alpha1", "kind": "HypervisorHost", "metadata": {"name": name},
         "spec": {
-            "libvirt": {"uri": format!("qemu+tls://{name}/system"), "domainType": "kvm", "storagePool": "seedbed"},
+            // For a remote URI, the operator would open real connections to check its route to the nodes.
+            "libvirt": {"uri": format!("qemu+unix:///system?socket=/run/{name}"), "domainType": "kvm", "storagePool": "seedbed"},
             "nodeAddressRange": range,
         },
     }))
@@ -79,4 +80,24 @@ pub fn release(version: &str) -> Value {
 fn with_defaults<K: DeserializeOwned + Serialize>(given: Value) -> Value {
     let object: K = serde_json::from_value(given).expect("a valid object");
     serde_json::to_value(object).expect("a serializable object")
+}
+
+pub fn snapshot(name: &str, cluster: &str) -> Value {
+    json!({"kind": "ClusterSnapshot", "metadata": {"name": name}, "spec": {"clusterRef": {"name": cluster}}})
+}
+
+pub fn restore(name: &str, cluster: &str, snapshot: &str) -> Value {
+    json!({
+        "kind": "ClusterRestore", "metadata": {"name": name},
+        "spec": {"clusterRef": {"name": cluster}, "snapshotRef": {"name": snapshot}},
+    })
+}
+
+/// Returns a clone of a snapshot of the cluster `demo`, and its pool.
+pub fn clone(name: &str, snapshot: &str, version: &str, workers: u64) -> [Value; 2] {
+    let (mut cluster, mut pool) =
+        (cluster(name, "local", version), pool(&format!("{name}-workers"), name, workers));
+    cluster["spec"]["source"] = json!({"snapshotRef": {"name": snapshot}});
+    pool["spec"]["source"] = json!({"pool": "demo-workers"});
+    [cluster, pool]
 }

@@ -182,7 +182,7 @@ impl Made {
         let (world, process, limit) =
             (self.world.clone(), self.process.clone(), settings.child_request_timeout);
         let child_clusters = ClusterCache::new(clock.clone(), tasks.clone(), move |_, access| {
-            Ok(child(&world, &process, access, limit))
+            Ok(child(&world, &process, access, limit).into())
         });
         Services {
             events: EventRecorder::new(client.clone(), clock.clone(), random.clone(), &self.identity),

@@ -38,6 +38,7 @@ pub(crate) fn create_resources(host: &InMemoryHypervisor) {
         bridge: "sb-theirs".to_owned(),
         cidr: "10.200.0.0/24".parse().expect("a CIDR"),
         dns_domain: "theirs.internal".to_owned(),
+        routed_through: None,
         wildcard_domains: Vec::new(),
         reservations: vec![Reservation { mac: MAC.to_owned(), ip, hostname: MACHINE.to_owned() }],
         owner: cluster.clone(),

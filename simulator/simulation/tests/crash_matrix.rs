@@ -125,4 +125,6 @@ matrix! {
     upgrade_cluster: UPGRADE;
     revert_version_change: REVERTED_VERSION;
     revert_to_disk_snapshot: DAMAGED_SNAPSHOT;
+    restore_and_clone_snapshot: SNAPSHOT;
+    keep_snapshot_of_upgrade: KEPT_SNAPSHOT;
 }

@@ -5,6 +5,8 @@
 
 #[path = "regressions/allocations.rs"]
 mod allocations;
+#[path = "regressions/hibernation.rs"]
+mod hibernation;
 #[path = "regressions/hosts.rs"]
 mod hosts;
 #[path = "regressions/in_place.rs"]
@@ -25,6 +27,8 @@ mod pki;
 mod placement;
 #[path = "regressions/pools.rs"]
 mod pools;
+#[path = "regressions/snapshots.rs"]
+mod snapshots;
 #[path = "regressions/specs.rs"]
 mod specs;
 #[path = "regressions/upgrades.rs"]

@@ -21,10 +21,12 @@ pub fn cases() -> Vec<Case> {
     ]
 }
 
-const KINDS: [(&str, &str, &str); 6] = [
+const KINDS: [(&str, &str, &str); 8] = [
     ("devclusters", "dc", "DevCluster"),
     ("nodepools", "np", "NodePool"),
     ("clusterupgrades", "cu", "ClusterUpgrade"),
+    ("clustersnapshots", "csnap", "ClusterSnapshot"),
+    ("clusterrestores", "crestore", "ClusterRestore"),
     ("devmachines", "dm", "DevMachine"),
     ("hypervisorhosts", "hh", "HypervisorHost"),
     ("kubernetesreleases", "kr", "KubernetesRelease"),

@@ -14,8 +14,8 @@ fn volumes(ctx: &TestContext) -> Vec<String> {
     let text = ctx.env.virsh(&["vol-list", "seedbed"]).unwrap();
     let names = text.lines().filter_map(|line| line.split_whitespace().next());
     names
-        // Images, and the directory through which container machines read them, belong to the host.
-        .filter(|name| !name.starts_with("seedbed-base-") && *name != "shared")
+        // Images, the directory through which container machines read them, and that of the placeholder belong to the host.
+        .filter(|name| !name.starts_with("seedbed-base-") && !["shared", "used-outside"].contains(name))
         .map(str::to_owned)
         .collect()
 }

@@ -90,7 +90,7 @@ pub async fn stopped_node_comes_back(ctx: TestContext) {
 /// Stops everything that runs on the host, as a reboot does, and starts the instance again.
 pub async fn cluster_survives_a_reboot_of_the_host(ctx: TestContext) {
     let machines = list_domains(&ctx);
-    print_progress(run_command(&mut ctx.env.plugin("stop")).unwrap().trim());
+    print_progress(run_command(ctx.env.plugin("stop").arg("--force")).unwrap().trim());
     assert_eq!(ctx.env.instance().processes().unwrap(), []);
     print_progress(run_command(&mut ctx.env.plugin("start")).unwrap().trim());
     // This case's own clients are in the network namespace that was removed.

@@ -3,7 +3,6 @@
 use std::{
     env, fs,
     path::{Path, PathBuf},
-    process::Command,
 };
 
 use seedbed_crds::KubernetesRelease;
@@ -15,7 +14,7 @@ use crate::{
     console::Console,
     error::Error,
     privileges::{as_invoking_user, find_on_path},
-    script::{Script, run_recipe},
+    script::{self, Script, run_recipe},
 };
 
 /// Where the images of the sample's add-ons come from.
@@ -122,17 +121,10 @@ impl Request<'_> {
     }
 
     fn install(&self, options: &[&str], builds_images: bool) -> Result<(), Error> {
-        self.console.activity("install", "looking for missing programs");
-        let mut command = Command::new(self.files.join("hack/install"));
-        command.args(options).args(self.checkout().is_none().then_some("--no-build"));
-        command.args((!builds_images).then_some("--no-images"));
-        let output = Script::start("the installation of packages", &mut command, self.console)?.finish()?;
-        for line in output.lines().map(|line| line.trim_start_matches("install: ")) {
-            if line != "everything is there" {
-                self.console.print_step("install", line);
-            }
-        }
-        Ok(())
+        let mut options = options.to_vec();
+        options.extend(self.checkout().is_none().then_some("--no-build"));
+        options.extend((!builds_images).then_some("--no-images"));
+        script::install(self.files, &options, self.console)
     }
 
     /// Returns the checkout that `make up` names, or that cargo has built this program in.

@@ -1,9 +1,8 @@
 //! The command `up`: starts an instance and creates the sample cluster.
 
-mod condition_log;
 mod inputs;
-mod progress;
 mod sample;
+mod services;
 
 use std::{
     env, fs,
@@ -17,13 +16,13 @@ use seedbed_seed::{
 
 use self::{
     inputs::{AddonImages, Inputs, Request},
-    progress::Waiter,
     sample::Sample,
+    services::Services,
 };
 use super::{addon, contexts, doctor};
 use crate::{
     args::UpArgs, bundled, console::Console, error::Error, privileges::find_on_path, script::run_recipe,
-    seed_cluster::SeedCluster, user_kubeconfig,
+    seed_cluster::SeedCluster, user_kubeconfig, waiting::Waiter,
 };
 
 pub(super) async fn up(
@@ -32,14 +31,16 @@ pub(super) async fn up(
     kubeconfig: Option<&Path>,
     console: &Console,
 ) -> Result<(), Error> {
-    let install_options = doctor::before_up(instance, &args.host, console)?;
+    let services = Services::choose(instance, args)?;
+    let mut install_options = doctor::before_up(instance, &args.host, console)?;
+    install_options.extend(services.install_options());
     let kubeconfig = kubeconfig_for_contexts(instance, args, kubeconfig, console)?;
     console.go_live();
     let plugin = env::current_exe().map_err(Error::file("read", "/proc/self/exe"))?;
     let files = bundled::extract_temporarily()?;
     let inputs =
         Request { instance, args, files: files.path(), plugin: &plugin, console }.gather(&install_options)?;
-    let local = start_instance(instance, args, &inputs, plugin, files.path(), console)?;
+    let local = start_instance(instance, args, &inputs, &services, plugin, files.path(), console)?;
     drop(files);
     let seed = SeedCluster::of_instance(instance)?;
     if kubeconfig.is_some() {
@@ -51,11 +52,15 @@ pub(super) async fn up(
         move || load_addon_images(&local, &images, &version, &console)
     });
 
-    let waiter = Waiter { seed: &seed, instance, minutes: args.timeout, console };
-    let sample = if args.no_sample {
+    let waiter = Waiter { seed: &seed, minutes: args.timeout, console };
+    if services.repository.is_some() {
+        // The repository has the clusters, also after `--no-gitops`.
+        instance.record_sample()?;
+    }
+    let sample = if args.no_sample || services.repository.is_some() {
         Sample::default()
     } else {
-        sample::ensure_ready(&waiter, &inputs.version).await?
+        sample::ensure_ready(&waiter, instance, &inputs.version).await?
     };
     let context = sample.cluster.as_ref().map(crate::objects::Key::context);
     let selection = match &context {
@@ -101,6 +106,7 @@ fn start_instance(
     instance: &Instance,
     args: &UpArgs,
     inputs: &Inputs,
+    services: &Services,
     plugin: PathBuf,
     files: &Path,
     console: &Console,
@@ -125,6 +131,8 @@ fn start_instance(
         registry: inputs.registry.clone(),
         hosts_file,
         start_at_boot: true,
+        gitops: services.gitops(files, console)?,
+        monitoring: services.monitoring(files, console),
     };
     console.activity("instance", "starting");
     let local = instance.up(&options, &mut Brief(console.clone()))?;
@@ -150,6 +158,10 @@ impl ProgressReporter for Brief {
 
     fn finish(&mut self, step: &str, outcome: &Outcome) {
         match outcome {
+            // They have the addresses of web pages.
+            Outcome::Changed(text) | Outcome::Unchanged(text) if ["gitops", "monitoring"].contains(&step) => {
+                self.0.print_step(step, text);
+            }
             Outcome::Changed(text) if ["instance", "seed", "host", "operator", "boot"].contains(&step) => {
                 self.0.print_step(step, text);
             }

@@ -1,21 +1,19 @@
 //! Creates the sample cluster once. After that it is the user's, and `up` neither changes it nor brings it back.
 
-use kube::{
-    Api, Resource as _, ResourceExt as _,
-    api::{ApiResource, DynamicObject, PostParams},
-};
+use kube::{Api, Resource as _, ResourceExt as _, api::DynamicObject};
 use seedbed_crds::{DevCluster, KubernetesRelease, NodePool, conditions::condition};
+use seedbed_seed::Instance;
 
-use super::progress::Waiter;
 use crate::{
     bundled,
     error::Error,
     objects::{HasState, Key, State},
     seed_cluster::SeedCluster,
+    waiting::Waiter,
 };
 
 /// Reasons of the condition `Ready` that last until the user ends them.
-const CAUSED_BY_USER: [&str; 4] = ["Halted", "Suspended", "Isolated", "Paused"];
+const CAUSED_BY_USER: [&str; 6] = ["Hibernating", "Hibernated", "Halted", "Suspended", "Isolated", "Paused"];
 
 /// What `up` found of the sample.
 #[derive(Default)]
@@ -29,8 +27,12 @@ pub(super) struct Sample {
 }
 
 /// Creates the sample with this version of Kubernetes if the instance has never had it, and waits until what exists of it is ready.
-pub(super) async fn ensure_ready(waiter: &Waiter<'_>, version: &str) -> Result<Sample, Error> {
-    let Waiter { seed, instance, console, .. } = waiter;
+pub(super) async fn ensure_ready(
+    waiter: &Waiter<'_>,
+    instance: &Instance,
+    version: &str,
+) -> Result<Sample, Error> {
+    let Waiter { seed, console, .. } = waiter;
     let manifests = manifests(version)?;
     if instance.is_sample_pending() {
         // The sample's machines need the images on the host.
@@ -38,7 +40,9 @@ pub(super) async fn ensure_ready(waiter: &Waiter<'_>, version: &str) -> Result<S
         waiter.until(&[Key::new::<KubernetesRelease>("", version)], condition::READY).await?;
         // After `up --no-sample`, the user may have created objects with these names.
         if matches!(find(seed, &manifests).await?, (None, None)) {
-            create(seed, &manifests).await?;
+            for manifest in &manifests {
+                seed.create_as_applied(&serde_json::json!(manifest), false).await?;
+            }
             console.print_step(
                 "sample",
                 &format!("created {}", instance.share_dir().join(bundled::SAMPLE_PATH).display()),
@@ -98,24 +102,6 @@ async fn find(
             .map_err(failed())?,
         Api::namespaced(seed.client.clone(), &namespace).get_opt(&pool.name_any()).await.map_err(failed())?,
     ))
-}
-
-/// Creates the objects as `kubectl apply` does, so that the user's next one can remove fields.
-async fn create(seed: &SeedCluster, manifests: &[DynamicObject; 2]) -> Result<(), Error> {
-    let params =
-        PostParams { field_manager: Some("kubectl-client-side-apply".to_owned()), ..PostParams::default() };
-    for (manifest, kind) in
-        manifests.iter().zip([ApiResource::erase::<DevCluster>(&()), ApiResource::erase::<NodePool>(&())])
-    {
-        let mut object = manifest.clone();
-        let applied = serde_json::json!(manifest).to_string();
-        object
-            .annotations_mut()
-            .insert("kubectl.kubernetes.io/last-applied-configuration".to_owned(), applied);
-        let api = Api::namespaced_with(seed.client.clone(), &object.namespace().unwrap_or_default(), &kind);
-        api.create(&params, &object).await.map_err(seed.failed("create the sample"))?;
-    }
-    Ok(())
 }
 
 /// Says why an object does not become ready, if the user wants it so.

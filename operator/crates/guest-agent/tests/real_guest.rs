@@ -111,6 +111,7 @@ impl Made {
                 bridge: "sb-guest-test".to_owned(),
                 cidr: "10.203.18.0/24".parse().unwrap(),
                 dns_domain: "guest.seedbed".to_owned(),
+                routed_through: None,
                 wildcard_domains: vec![WildcardDomain {
                     is_exact: false,
                     name: "guest.seedbed.test".to_owned(),

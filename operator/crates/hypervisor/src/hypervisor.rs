@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::sync::broadcast;
 
+use crate::DiskCopies;
 use crate::{
     AttachedDisk, ByteSource, DomainInfo, DomainSpec, HostEvent, HostInfo, HostRequest, HostResponse,
     HypervisorError, Inventory, NetworkInfo, NetworkSpec, NicSpec, Owner, Reservation, VolumeFormat,
@@ -248,6 +249,13 @@ pub trait Hypervisor: Send + Sync + 'static {
         self.call(HostRequest::RevertToSnapshot { domain: domain.to_owned(), owner: owner.clone() })
             .await
             .map(drop)
+    }
+
+    /// Copies the disks of several domains as they are at one moment. Running guests pause meanwhile, and continue by themselves if
+    /// the caller disappears. Does nothing if all copies are complete, and otherwise makes all of them again. A copy can be the
+    /// `backing` of new volumes, which keep working after it is deleted.
+    async fn copy_disks(&self, machines: &[DiskCopies]) -> Result<(), HypervisorError> {
+        self.call(HostRequest::CopyDisks { machines: machines.to_vec() }).await.map(drop)
     }
 
     /// Attaches a read-only disk to a running domain, until the domain is powered off. The guest sees it as

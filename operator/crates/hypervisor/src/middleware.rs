@@ -72,6 +72,14 @@ impl<'a> From<&'a HostRequest> for Call<'a> {
             R::SetLink { domain, owner, connected, .. } => {
                 write(domain, Some(owner), if *connected { "connected" } else { "disconnected" }.into())
             }
+            R::CopyDisks { machines } => {
+                let first = machines.first();
+                write(
+                    first.map_or("", |machine| &machine.domain),
+                    first.map(|machine| &machine.owner),
+                    "".into(),
+                )
+            }
             R::AttachDisk { domain, owner, disk } => write(domain, Some(owner), disk.serial.as_str().into()),
             R::ReleaseAddress { network: name, owner, mac: detail }
             | R::DetachDisk { domain: name, owner, serial: detail }

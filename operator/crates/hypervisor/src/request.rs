@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AttachedDisk, ByteSource, DomainInfo, DomainSpec, HostInfo, Inventory, NetworkInfo, NetworkSpec, NicSpec,
-    Owner, Reservation, VolumeFormat, VolumeInfo, VolumeSpec,
+    AttachedDisk, ByteSource, DiskCopies, DomainInfo, DomainSpec, HostInfo, Inventory, NetworkInfo,
+    NetworkSpec, NicSpec, Owner, Reservation, VolumeFormat, VolumeInfo, VolumeSpec,
 };
 
 /// A call to a host. Each variant corresponds to a method of [`Hypervisor`](crate::Hypervisor).
@@ -116,6 +116,9 @@ pub enum HostRequest {
         domain: String,
         owner: Owner,
     },
+    CopyDisks {
+        machines: Vec<DiskCopies>,
+    },
     AttachDisk {
         domain: String,
         owner: Owner,
@@ -187,6 +190,7 @@ impl HostRequest {
             Self::CreateSnapshot { domain, .. } => format!("create a snapshot of domain {domain}"),
             Self::CommitSnapshot { domain, .. } => format!("commit the snapshot of domain {domain}"),
             Self::RevertToSnapshot { domain, .. } => format!("revert domain {domain} to its snapshot"),
+            Self::CopyDisks { machines } => format!("copy the disks of {} domains", machines.len()),
             Self::AttachDisk { domain, disk, .. } => {
                 format!("attach disk {} to domain {domain}", disk.serial)
             }

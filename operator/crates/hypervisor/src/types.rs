@@ -77,6 +77,32 @@ pub struct HostInfo {
     pub pool_capacity_bytes: u64,
     /// Free space of the storage pool in bytes.
     pub pool_available_bytes: u64,
+    #[serde(default)]
+    pub disk_copies: CopyMethod,
+}
+
+/// How a host copies the disks of its machines.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, strum::Display)]
+pub enum CopyMethod {
+    /// A new disk is an overlay above its source. A running guest's disk is copied while the guest continues.
+    #[default]
+    Overlay,
+    /// A copy shares the blocks of its source.
+    Reflink,
+    /// A copy takes time and space, and a running guest has to wait for it.
+    Full,
+}
+
+/// The suffix of volumes that hold a copy of a disk.
+pub const DISK_COPY_SUFFIX: &str = ".snapshot";
+
+/// The disks of one machine, and where to copy them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskCopies {
+    pub domain: String,
+    pub owner: Owner,
+    /// The volume of each disk and that of its copy, which ends with [`DISK_COPY_SUFFIX`]. The root disk comes first.
+    pub volumes: Vec<(String, String)>,
 }
 
 /// All objects on a host, whether Seedbed manages them or not.
@@ -152,8 +178,7 @@ pub struct VolumeInfo {
     pub capacity_bytes: u64,
     /// Space used on the host's disk, in bytes.
     pub allocation_bytes: u64,
-    /// Whether an upload into the volume finished and was verified; false for a volume that was created
-    /// empty.
+    /// Whether an upload into the volume finished and was verified, or the copy of a disk did. False for a machine's volume.
     pub complete: bool,
 }
 
@@ -171,6 +196,9 @@ pub struct NetworkSpec {
     /// DNS domains in which every name has the same address. They must not be part of `dns_domain`: otherwise, machines would
     /// find every name of the internet in them.
     pub wildcard_domains: Vec<WildcardDomain>,
+    /// The interface of the host through which other computers reach the machines. Without one, the network uses NAT.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub routed_through: Option<String>,
     /// Initial DHCP reservations. They are not compared with those of an existing network, which may have
     /// more.
     pub reservations: Vec<Reservation>,
@@ -216,7 +244,7 @@ pub struct VolumeSpec {
     /// Virtual size in bytes.
     pub capacity_bytes: u64,
     pub format: VolumeFormat,
-    /// Name of a complete qcow2 volume in the same pool whose content the new volume starts with.
+    /// Name of a complete volume in the same pool whose content the new volume starts with: a qcow2 image, or the copy of a disk.
     pub backing: Option<String>,
 }
 

@@ -48,6 +48,7 @@ fn host() -> InMemoryHypervisor {
         memory_bytes: 64 << 30,
         pool_capacity_bytes: 1 << 40,
         pool_available_bytes: 1 << 40,
+        disk_copies: seedbed_hypervisor::CopyMethod::Overlay,
     };
     InMemoryHypervisor::new(info, Arc::new(Echo::default()))
 }
@@ -121,6 +122,7 @@ async fn domain_start_requires_disks_and_network() {
         bridge: fixture.bridge.clone(),
         cidr: fixture.cidr,
         dns_domain: "demo.seedbed".to_owned(),
+        routed_through: None,
         wildcard_domains: Vec::new(),
         reservations: Vec::new(),
         owner: owner.clone(),
@@ -168,6 +170,7 @@ async fn networks_cannot_share_range_or_bridge() {
         bridge: bridge.to_owned(),
         cidr: cidr.parse().unwrap(),
         dns_domain: "demo.seedbed".to_owned(),
+        routed_through: None,
         wildcard_domains: Vec::new(),
         reservations: Vec::new(),
         owner: fixture.owner(0),

@@ -34,6 +34,6 @@ restore_member() {
   url=$(sed -n 's/^ *- --initial-advertise-peer-urls=//p' "$3")
   # Clients resume watches from revisions that they know, so etcd must not reuse revisions:
   # https://etcd.io/docs/latest/op-guide/recovery/
-  "$1" snapshot restore "$2" "${@:4}" --bump-revision 1000000000 --mark-compacted --name "$name" \
+  "$1" snapshot restore "$2" "${@:4}" --bump-revision "${bump:-1000000000}" --mark-compacted --name "$name" \
     --initial-cluster "$name=$url" --initial-advertise-peer-urls "$url"
 }

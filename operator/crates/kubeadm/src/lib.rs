@@ -29,6 +29,7 @@ pub mod job;
 pub mod node_images;
 pub mod node_settings;
 pub mod patch;
+pub mod resume;
 mod shell;
 pub mod timing;
 pub mod upgrade;

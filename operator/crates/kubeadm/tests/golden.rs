@@ -80,6 +80,7 @@ fn cloud_init() {
         hostname: "demo-cp-0".into(),
         fqdn: "demo-cp-0.demo.default.seedbed".into(),
         ssh_authorized_keys: vec!["ssh-ed25519 AAAA someone@example".into()],
+        keeps_host_keys: false,
     }
     .files()
     .unwrap();

@@ -71,6 +71,21 @@ pub struct IssuedCertificate {
     pub key_pem: String,
 }
 
+impl IssuedCertificate {
+    /// Returns the DNS names that a certificate in PEM format is valid for.
+    pub fn dns_names(cert_pem: &str) -> Result<Vec<String>, PkiError> {
+        parse_certificate("certificate", cert_pem, |certificate| {
+            let extension = certificate.subject_alternative_name().ok().flatten();
+            let names = extension.iter().flat_map(|found| &found.value.general_names);
+            names
+                .filter_map(|name| {
+                    if let GeneralName::DNSName(name) = name { Some((*name).to_owned()) } else { None }
+                })
+                .collect()
+        })
+    }
+}
+
 impl CertificateAuthority {
     /// Generates a self-signed CA with this common name.
     pub fn generate(common_name: &str, lifetime: Lifetime) -> Result<Self, PkiError> {

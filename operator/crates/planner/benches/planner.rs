@@ -20,8 +20,11 @@ use seedbed_planner::node_pool::{self, DeletionProgress, PoolMachine, Rollout};
 /// Returns a Ready worker, for which `decide` checks every field.
 fn ready() -> MachineObservation {
     MachineObservation {
+        rest: None,
         role: MachineRole::Worker,
         paused: false,
+        replaced: false,
+        resumes: false,
         desired_power: DesiredPowerState::Running,
         desired_connection: NetworkConnection::Connected,
         restart: None,

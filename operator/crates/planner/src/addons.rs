@@ -3,6 +3,7 @@
 //! A Job installs one add-on with one version of its settings. Its record stays in the cluster, so that the cluster itself
 //! says what is installed, even after a snapshot was restored.
 
+use ipnet::Ipv4Net;
 use seedbed_crds::DevClusterSpec;
 use serde_json::{Value, json};
 
@@ -13,6 +14,9 @@ use crate::upgrade::execution::ChildJobState;
 
 /// The revision of a Job that removes an add-on.
 pub const REMOVAL: &str = "removal";
+
+/// The add-ons that get addresses of the node CIDR, as every pod network does.
+const WITH_ADDRESSES: [&str; 2] = ["metallb", "traefik"];
 
 /// An add-on as the spec describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,8 +51,13 @@ impl DesiredAddon {
 ///
 /// A revision of version 1 is a digest of the settings' JSON. If the serialization of the API's types changes, every add-on is
 /// installed again; `tests/released.rs` pins it.
-pub fn desired(cluster: &DevClusterSpec, version: Version) -> Vec<DesiredAddon> {
+pub fn desired(cluster: &DevClusterSpec, version: Version, node_cidr: Option<Ipv4Net>) -> Vec<DesiredAddon> {
     let cni = &cluster.cni;
+    // A clone has the Jobs of its source, which installed the source's addresses.
+    let with_addresses = |settings: Value| match node_cidr.filter(|_| cluster.source.is_some()) {
+        Some(node_cidr) => json!([settings, node_cidr.to_string()]),
+        None => settings,
+    };
     let desired = |(name, namespace): (&str, &str), settings: Value| DesiredAddon {
         name: name.to_owned(),
         namespace: namespace.to_owned(),
@@ -58,10 +67,17 @@ pub fn desired(cluster: &DevClusterSpec, version: Version) -> Vec<DesiredAddon> 
     };
     // A later operator may install another version of the chart, but not because of that alone.
     let network = pod_network::release(cni.type_)
-        .map(|release| DesiredAddon { is_network: true, ..desired(release, json!(cni)) });
+        .map(|release| DesiredAddon { is_network: true, ..desired(release, with_addresses(json!(cni))) });
     let addons = cluster.addons.iter().map(|addon| DesiredAddon {
         is_independent: addon.chart.is_none() && addon.manifest.is_none() && addon.values.is_empty(),
-        ..desired((&addon.name, addon.release_namespace()), json!(addon))
+        ..desired(
+            (&addon.name, addon.release_namespace()),
+            if WITH_ADDRESSES.contains(&addon.name.as_str()) {
+                with_addresses(json!(addon))
+            } else {
+                json!(addon)
+            },
+        )
     });
     network.into_iter().chain(addons).collect()
 }

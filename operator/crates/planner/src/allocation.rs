@@ -37,6 +37,9 @@ pub struct Allocations {
     /// The progress of `spec.controlPlane.recoverFrom`. It stays as long as the field does, so that the field acts once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<Recovery>,
+    /// The address indices of a clone that machines of its snapshot have yet to take, each with the pool in the snapshot.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub inherited: BTreeMap<u32, Option<String>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +75,10 @@ pub enum AllocationError {
         node_cidr: Ipv4Net,
         pod_cidr: Ipv4Net,
     },
+    #[error(
+        "machine {machine} needs the address at position {index} of the node CIDR, as in its snapshot, and another machine has it: give each pool of the snapshot to one NodePool"
+    )]
+    Taken { machine: String, index: u32 },
 }
 
 impl Allocations {
@@ -89,7 +96,8 @@ impl Allocations {
         }
         let mut next = self.clone();
         next.machines.remove(machine);
-        let taken: BTreeSet<u32> = next.machines.values().map(|m| m.host_index).collect();
+        let taken: BTreeSet<u32> =
+            next.machines.values().map(|m| m.host_index).chain(next.inherited.keys().copied()).collect();
         let host_index = ipam::next_free_host_index(&self.node_cidr, pod_cidr, &taken);
         let (host_index, ip) = host_index
             .and_then(|n| ipam::address(&self.node_cidr, n).map(|ip| (n, ip)))
@@ -102,6 +110,24 @@ impl Allocations {
             pod_cidr: *pod_cidr,
         })?;
         next.insert(cluster_uid, machine, uid, host_index, ip);
+        Ok(next)
+    }
+
+    /// Returns the allocations including that of a machine from a snapshot, which keeps the position of its address.
+    pub fn allocate_at(
+        &self,
+        cluster_uid: &str,
+        machine: &str,
+        uid: &str,
+        index: u32,
+    ) -> Result<Self, AllocationError> {
+        let mut next = self.clone();
+        next.machines.remove(machine);
+        next.inherited.remove(&index);
+        let is_free = next.machines.values().all(|other| other.host_index != index);
+        let ip = ipam::address(&self.node_cidr, index).filter(|_| is_free);
+        let ip = ip.ok_or_else(|| AllocationError::Taken { machine: machine.to_owned(), index })?;
+        next.insert(cluster_uid, machine, uid, index, ip);
         Ok(next)
     }
 
@@ -180,6 +206,7 @@ mod tests {
             machines: BTreeMap::new(),
             initialized: false,
             recovery: None,
+            inherited: BTreeMap::new(),
         }
     }
 

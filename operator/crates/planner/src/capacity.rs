@@ -176,6 +176,25 @@ pub fn check_fit(
     })
 }
 
+/// Checks whether the host has the memory for a cluster that wakes. Its disks have counted all the time.
+pub fn check_wake(
+    host: &str,
+    capacity: &HostCapacity,
+    others: &[Claim<'_>],
+    namespace: &str,
+    memory_bytes: u64,
+) -> Result<(), String> {
+    let left = Usage::new(*capacity, others, &[]).memory_left(namespace);
+    if memory_bytes <= left {
+        return Ok(());
+    }
+    Err(format!(
+        "the cluster needs {} of memory to wake, and host {host} has {} left for its namespace: hibernate or delete another cluster, or raise the host's memoryOvercommitPercent or memoryPerNamespace",
+        display(memory_bytes),
+        display(left),
+    ))
+}
+
 /// Checks whether snapshots of that size fit on the host besides all machines. The error says what is missing
 /// and how to fix it.
 pub fn check_snapshots_fit(

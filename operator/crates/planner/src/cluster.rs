@@ -9,7 +9,7 @@ use seedbed_crds::conditions::Reason;
 use crate::Observed;
 use crate::addons::{AddonChange, Addons};
 use crate::control_plane::{self, Change, ControlPlaneMachine};
-use crate::decision::{self, RequeueHint, stalled, unknown, wait};
+use crate::decision::{self, RequeueHint, Wait, stalled, unknown, wait};
 use crate::etcd_recovery::{self, Recovery, RecoveryObservation, Step};
 use crate::health_check::{self, CheckedMachine, HealthCheckResult};
 use crate::upgrade::Version;
@@ -23,6 +23,12 @@ pub struct ClusterObservation {
     pub paused: bool,
     /// An error in the spec that the schema cannot find, or else warnings about it.
     pub spec: Result<Vec<String>, SpecError>,
+    /// Why a clone that is not initialized cannot use its snapshot.
+    pub source_problem: Option<Wait>,
+    /// The address indices of the snapshot's control planes that such a clone has not created.
+    pub missing_from_source: Vec<u32>,
+    /// The name of the restore that replaces the machines.
+    pub restore: Option<String>,
     /// Whether the host is reachable.
     pub host: Observed<()>,
     pub allocations: AllocationState,
@@ -188,6 +194,8 @@ crate::effect::effects! {
         ReplaceUnhealthyMachine(String) => "replacing a machine whose node is not Ready",
         /// Create the `DevMachine` of the first control plane.
         CreateControlPlane => "creating the control plane machine",
+        /// Create the `DevMachine`s of a clone's control planes, by the indices of their addresses.
+        CloneControlPlanes(Vec<u32>) => "creating the control plane machines of the snapshot",
         /// Create or delete the `DevMachine` of a further control plane.
         ScaleControlPlane(Change) => "changing the number of control plane machines",
         /// Delete the `DevMachine` of a control plane that was never initialized and does not match the
@@ -241,6 +249,7 @@ impl Effect {
                 | Self::DeleteOrphanedNodes(..)
                 | Self::DeleteFencedMachines(..)
                 | Self::CreateControlPlane
+                | Self::CloneControlPlanes(..)
                 | Self::ScaleControlPlane(..)
                 | Self::ReplaceUnhealthyMachine(..)
                 | Self::ReplaceControlPlane
@@ -263,6 +272,9 @@ pub fn decide(observed: &ClusterObservation, assessment: &Assessment) -> Decisio
     if let Err(error) = &observed.spec {
         return stalled(error.reason, error.message.clone());
     }
+    if let Some(problem) = &observed.source_problem {
+        return Decision::Wait(problem.clone());
+    }
     if let AllocationState::Unusable(why) = &observed.allocations {
         return stalled(Reason::AllocationsUnusable, why.clone());
     }
@@ -282,11 +294,17 @@ pub fn decide(observed: &ClusterObservation, assessment: &Assessment) -> Decisio
     if observed.initialized && !observed.initialized_persisted {
         return Decision::Run(Effect::PersistInitialized);
     }
+    if !observed.missing_from_source.is_empty() {
+        return Decision::Run(Effect::CloneControlPlanes(observed.missing_from_source.clone()));
+    }
     if observed.control_planes.is_empty() {
+        if let Some(restore) = &observed.restore {
+            return wait_for_restore(restore);
+        }
         if observed.initialized {
             return stalled(
                 Reason::NotInitialized,
-                "the DevMachine of the control plane was deleted, and the cluster's data with it: delete the DevCluster and create it again",
+                "the DevMachine of the control plane was deleted, and the cluster's data with it: restore a snapshot, or delete the DevCluster and create it again",
             );
         }
         // The machine comes first. It is allocated an address while the network is created, so that the network
@@ -329,6 +347,9 @@ fn decide_maintenance(observed: &ClusterObservation, assessment: &Assessment) ->
     }
     if observed.missing_reservations {
         return Decision::Run(Effect::RestoreReservations);
+    }
+    if let Some(restore) = &observed.restore {
+        return wait_for_restore(restore);
     }
     // Everything below needs the cluster's API.
     match assessment.recovery.clone() {
@@ -377,6 +398,10 @@ fn decide_maintenance(observed: &ClusterObservation, assessment: &Assessment) ->
     }
     let protection = control_plane::protection(observed.desired_control_planes, &observed.control_planes);
     protection.filter(|_| !observed.upgrading).cloned().map_or(Decision::Done, Decision::Wait)
+}
+
+fn wait_for_restore(restore: &str) -> Decision {
+    wait(Reason::Restoring, format!("ClusterRestore {restore} replaces the machines"), RequeueHint::Later)
 }
 
 /// Decides the next step if certificate authorities are missing. A control plane that was started with the
@@ -479,6 +504,9 @@ mod tests {
             spec: Ok(Vec::new()),
             host: Observed::Known(()),
             allocations: AllocationState::Missing,
+            source_problem: None,
+            missing_from_source: Vec::new(),
+            restore: None,
             cidr_conflict: false,
             pki: false,
             secret_owners: true,

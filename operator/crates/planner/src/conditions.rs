@@ -1,6 +1,7 @@
 //! Conditions as defined by the Kubernetes API conventions: one for each type, whose transition time changes
 //! only with its status.
 
+use crate::decision::Wait;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use seedbed_crds::Condition;
@@ -73,6 +74,17 @@ pub enum ReadySummary {
     Unknown(Reason, String),
 }
 
+impl From<&Wait> for ReadySummary {
+    fn from(wait: &Wait) -> Self {
+        let summary = match wait {
+            Wait { stalled: true, .. } => Self::Stalled,
+            Wait { unknown: true, .. } => Self::Unknown,
+            _ => Self::Progressing,
+        };
+        summary(wait.reason, wait.message.clone())
+    }
+}
+
 impl ReadySummary {
     /// Returns the conditions `Ready`, `Reconciling` and `Stalled`, as kstatus expects them.
     pub fn conditions(&self) -> Vec<ConditionUpdate> {
@@ -123,6 +135,10 @@ impl ReadySummary {
             Self::Progressing(Reason::Deleting, _) => "Deleting",
             Self::Progressing(Reason::Paused, _) | Self::Degraded(Reason::Paused, _) => "Paused",
             Self::Degraded(Reason::Halted, _) => "Halted",
+            Self::Progressing(Reason::Hibernating, _) => "Hibernating",
+            Self::Degraded(Reason::Hibernated, _) => "Hibernated",
+            Self::Progressing(Reason::Waking, _) => "Waking",
+            Self::Progressing(Reason::Restoring, _) => "Restoring",
             Self::Degraded(Reason::Suspended, _) => "Suspended",
             Self::Degraded(Reason::Isolated, _) => "Isolated",
             Self::Progressing(..) => "Progressing",

@@ -43,6 +43,16 @@ impl Wait {
     pub fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self { reason, message: message.into(), requeue: RequeueHint::Later, stalled: false, unknown: false }
     }
+
+    /// Creates a wait for the user.
+    pub fn stalled(reason: Reason, message: impl Into<String>) -> Self {
+        Self { stalled: true, ..Self::new(reason, message) }
+    }
+
+    /// Creates a wait after an observation that failed.
+    pub fn unknown(reason: Reason, message: impl Into<String>) -> Self {
+        Self { unknown: true, ..Self::new(reason, message) }
+    }
 }
 
 pub(crate) fn wait<E>(reason: Reason, message: impl Into<String>, requeue: RequeueHint) -> Decision<E> {
@@ -50,9 +60,9 @@ pub(crate) fn wait<E>(reason: Reason, message: impl Into<String>, requeue: Reque
 }
 
 pub(crate) fn stalled<E>(reason: Reason, message: impl Into<String>) -> Decision<E> {
-    Decision::Wait(Wait { stalled: true, ..Wait::new(reason, message) })
+    Decision::Wait(Wait::stalled(reason, message))
 }
 
 pub(crate) fn unknown<E>(reason: Reason, message: &str) -> Decision<E> {
-    Decision::Wait(Wait { unknown: true, ..Wait::new(reason, message) })
+    Decision::Wait(Wait::unknown(reason, message))
 }

@@ -20,6 +20,8 @@ pub struct Format(u64);
 
 pub const ALLOCATIONS: Format = Format(1);
 pub const JOURNAL: Format = Format(1);
+/// The description of a snapshot, in its Secret and in an exported file.
+pub const SNAPSHOT: Format = Format(1);
 /// The Secrets with keys and kubeconfigs.
 pub const SECRETS: Format = Format(1);
 /// The hashes of a machine's settings.

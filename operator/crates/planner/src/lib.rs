@@ -14,8 +14,10 @@ pub mod decision;
 pub mod effect;
 pub mod etcd;
 pub mod etcd_recovery;
+pub mod expiry;
 pub mod format;
 pub mod health_check;
+pub mod hibernation;
 pub mod ipam;
 pub mod local_volumes;
 pub mod machine;
@@ -26,6 +28,8 @@ mod observed;
 pub mod placement;
 pub mod pod_network;
 pub mod quorum;
+pub mod schedule;
+pub mod snapshot;
 pub mod upgrade;
 
 use effect::Effect;
@@ -40,6 +44,8 @@ pub fn all_effects() -> Vec<(&'static str, &'static str)> {
         names::<effect::HostEffect>(),
         names::<effect::ReleaseEffect>(),
         names::<upgrade::Effect>(),
+        names::<snapshot::take::Effect>(),
+        names::<snapshot::restore::Effect>(),
     ]
     .concat()
 }

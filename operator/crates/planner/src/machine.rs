@@ -18,9 +18,18 @@ use seedbed_crds::{BootstrapPhase, DesiredPowerState, MachineRole, NetworkConnec
 use crate::Observed;
 use crate::decision::{self, RequeueHint, stalled, unknown, wait};
 use crate::etcd::Membership;
+use crate::hibernation::Rest;
 
 /// How many times kubeadm fails on a machine before it needs the user.
 const MAX_ATTEMPTS: i32 = 3;
+
+/// The message of a machine that runs the job for the disks of a snapshot.
+pub const RESUMING: &str = "the node starts from the disks of the snapshot";
+
+/// Returns true if this attempt of a machine from a snapshot keeps the node on its disks. Later ones join again.
+pub fn resumes(attempt: i32) -> bool {
+    attempt <= MAX_ATTEMPTS
+}
 
 /// Returns true if the machine needs the user when this attempt fails.
 ///
@@ -147,8 +156,14 @@ pub struct MachineObservation {
     pub role: MachineRole,
     /// Whether `spec.paused` of the cluster is set.
     pub paused: bool,
+    /// What the hibernation of its cluster asks of it.
+    pub rest: Option<Rest>,
     /// Whether the machine must not run, because etcd is rebuilt without it.
     pub fenced: bool,
+    /// Whether the machine must not run, because a restore is about to replace it.
+    pub replaced: bool,
+    /// Whether the machine's next or current job makes the disks of a snapshot a node, and does not run kubeadm.
+    pub resumes: bool,
     /// The power state in the machine's spec.
     pub desired_power: DesiredPowerState,
     /// The network connection in the machine's spec.
@@ -262,6 +277,8 @@ crate::effect::effects! {
         DeleteNode => "deleting the node from the cluster",
         /// Power off the libvirt domain without a shutdown.
         PowerOff => "powering off the machine",
+        /// Let the guest write its caches to its disks, and power it off. A shutdown could take minutes.
+        FlushAndPowerOff => "powering off the machine for a restore",
         /// Undefine the libvirt domain.
         UndefineDomain => "deleting the machine",
         DeleteVolumes => "deleting the volumes",
@@ -302,6 +319,13 @@ pub fn decide(observed: &MachineObservation) -> Decision {
                 "the host has a domain of the same name that does not belong to this machine ({whose}): give the cluster or pool of this machine another name, or delete the domain if nobody needs it"
             ),
         ),
+        _ if observed.replaced => stop_for_restore(&observed.domain),
+        Some(domain) if observed.rest == Some(Rest::ShutDown) && domain.power != Power::Off => {
+            power::shut_down(observed, domain)
+        }
+        _ if observed.rest.is_some() && !is_on(&observed.domain) => {
+            wait(Reason::Hibernated, "off, because its cluster hibernates", RequeueHint::Resync)
+        }
         // With a new disk, the machine would never be its node again.
         _ if has_joined && !is_on(&observed.domain) && observed.root_volume == Observed::Known(false) => {
             wait(
@@ -319,6 +343,13 @@ pub fn decide(observed: &MachineObservation) -> Decision {
         Some(domain) => power::decide(observed, domain),
         None => decide_provisioning(observed),
     }
+}
+
+fn stop_for_restore(domain: &Observed<Option<Domain>>) -> Decision {
+    if is_on(domain) {
+        return Decision::Run(Effect::FlushAndPowerOff);
+    }
+    wait(Reason::Restoring, "off, because a ClusterRestore replaces the machines", RequeueHint::Later)
 }
 
 /// Decides the next step until the guest is running.
@@ -373,6 +404,7 @@ fn decide_bootstrap(observed: &MachineObservation) -> Decision {
                 Job::Running if let Some(message) = &observed.job_overdue => {
                     stalled(Reason::Bootstrapping, message.clone())
                 }
+                Job::Running if observed.resumes => wait(Reason::Bootstrapping, RESUMING, RequeueHint::Soon),
                 Job::Running => wait(Reason::Bootstrapping, "kubeadm is running", RequeueHint::Soon),
                 Job::Succeeded => Decision::Run(Effect::RecordSuccess),
                 Job::Failed | Job::Interrupted => Decision::Run(Effect::RecordFailure),
@@ -430,7 +462,9 @@ fn start_attempt(observed: &MachineObservation, attempt: i32) -> Decision {
             RequeueHint::Soon,
         );
     }
+    // The job of a machine from a snapshot has to stop its kubelet first, and then waits by itself.
     if observed.joins
+        && !observed.resumes
         && let Some(message) = join_blocked_by(observed)
     {
         return wait(Reason::WaitingForControlPlane, message, RequeueHint::Soon);
@@ -500,12 +534,14 @@ fn decide_node(observed: &MachineObservation) -> Decision {
 pub struct MachineDeletion {
     /// Whether `spec.paused` of the cluster is set.
     pub paused: bool,
-    /// Whether the whole cluster is being deleted. The node is not drained then.
+    /// Whether all machines of the cluster are being deleted, with it or by a restore. The node is not drained then.
     pub cluster_deleting: bool,
     /// Whether the virtual machine is retained.
     pub retain: bool,
     /// Whether the machine must not run, because etcd is rebuilt without it.
     pub fenced: bool,
+    /// Whether a restore has yet to take its snapshot of the present, which needs the machine's disks.
+    pub awaits_snapshot: bool,
     /// Whether the machine is lost or fenced, or a user halted, suspended or isolated it. Its pods cannot be evicted then.
     pub has_outage: bool,
     /// The machine's node. `None` if the control plane was never initialized.
@@ -539,6 +575,9 @@ pub fn decide_deletion(observed: &MachineDeletion) -> Decision {
             "spec.paused of the DevCluster is true: set it to false to continue the deletion",
             RequeueHint::Resync,
         );
+    }
+    if observed.awaits_snapshot {
+        return stop_for_restore(&observed.domain);
     }
     if observed.retain {
         return match known!(observed.domain, Reason::HostUnreachable) {

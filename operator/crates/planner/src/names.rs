@@ -36,6 +36,18 @@ pub const TEMPLATE_ANNOTATION: &str = "seedbed.dev/template-hash";
 pub const SETTINGS_ANNOTATION: &str = "seedbed.dev/initial-settings-hash";
 /// Annotation with which a pool gives a machine other processors or memory than it was created with.
 pub const SIZE_ANNOTATION: &str = "seedbed.dev/size";
+/// The time at which a user woke a cluster. Earlier starts of its schedules have no effect.
+pub const WOKEN_ANNOTATION: &str = "seedbed.dev/woken-at";
+/// Annotation of a snapshot with the UID of the upgrade or the restore that takes it under its own lock.
+pub const OPERATION_ANNOTATION: &str = "seedbed.dev/for-operation";
+/// Annotation of a snapshot with the time at which it was complete. Unlike a status, it survives every backup, so that the snapshot is
+/// never taken again.
+pub const TAKEN_ANNOTATION: &str = "seedbed.dev/taken-at";
+/// Annotation of a restore that has ended, for the same reason: [`SUCCEEDED`], or why it failed.
+pub const RESULT_ANNOTATION: &str = "seedbed.dev/result";
+pub const SUCCEEDED: &str = "Succeeded";
+/// Annotation of a machine with the generation of the cluster's spec at which a restore created it.
+pub const RESTORED_ANNOTATION: &str = "seedbed.dev/restored-at-generation";
 /// Finalizer of every object whose deletion requires a clean-up on a host.
 pub const FINALIZER: &str = "seedbed.dev/cleanup";
 
@@ -118,6 +130,11 @@ pub fn is_on_host(provider_id: &str, host: &str) -> bool {
     of.is_some_and(|(found, uuid)| found == host && uuid.parse::<Uuid>().is_ok())
 }
 
+/// Returns true if a node with that `spec.providerID` belongs to a machine on any host.
+pub fn is_machine(provider_id: &str) -> bool {
+    provider_id.starts_with("seedbed://")
+}
+
 /// Suffix of a virtual machine's root volume.
 const ROOT_SUFFIX: &str = ".root.qcow2";
 /// Suffix of a container machine's root volume.
@@ -195,6 +212,27 @@ pub fn container_of_volume(volume: &str) -> Option<&str> {
 pub fn is_volume_of(volume: &str, machine_uid: &str) -> bool {
     machine_of_volume(volume).is_some_and(|(_, uid)| uid == machine_uid)
         || container_of_volume(volume).is_some_and(|id| id == container_id(machine_uid))
+}
+
+/// Returns the beginning of the names of a snapshot's volumes, which proves whose they are.
+pub fn snapshot_volume_prefix(snapshot_uid: &str) -> String {
+    format!("snapshot-{}.", &digest(&[snapshot_uid])[..24])
+}
+
+/// Returns the name of a snapshot's volume for a disk of a machine. The root disk has the position 0.
+pub fn snapshot_volume(snapshot_uid: &str, machine_uid: &str, position: usize) -> String {
+    format!("{}{}.{position}.snapshot", snapshot_volume_prefix(snapshot_uid), container_id(machine_uid))
+}
+
+/// Returns the name of the Secret with a snapshot's keys and specs.
+pub fn snapshot_secret(snapshot_uid: &str) -> String {
+    format!("snapshot-{snapshot_uid}")
+}
+
+/// Returns the name of the snapshot that an upgrade or a restore takes first. An earlier operation can have had the same name.
+pub fn snapshot_before(operation: &str, operation_uid: &str) -> String {
+    let name: String = operation.chars().take(200).collect();
+    format!("before-{}-{}", name.trim_end_matches(['.', '-']), &digest(&[operation_uid])[..5])
 }
 
 /// Returns the name of a release's file on a host. It contains the file's digest, so that releases share

@@ -10,6 +10,8 @@ crate::effect::effects! {
         AddFinalizer => "adding the finalizer",
         /// Create the `DevMachine` of a worker.
         CreateMachine => "creating a worker",
+        /// Create the `DevMachine` of a clone's worker from its snapshot.
+        CloneMachine => "creating a worker of the snapshot",
         /// Delete the `DevMachine` of a worker.
         DeleteMachine => "deleting a worker",
         /// Give a worker the pool's processors and memory.

@@ -46,7 +46,8 @@ fn hashes_of_version_1_are_those_of_the_first_release() {
         if let Some(pool) = pool {
             return vec![format!("worker {}", worker_hash(cluster, pool, &cluster.version, contents))];
         }
-        let addons = addons::desired(cluster, Version::parse(&cluster.version).unwrap());
+        let addons =
+            addons::desired(cluster, Version::parse(&cluster.version).unwrap(), "10.64.0.0/24".parse().ok());
         let revisions = addons.iter().map(|addon| format!("add-on {} {}", addon.name, addon.revision));
         [format!("control-plane {}", control_plane_hash(cluster, contents))]
             .into_iter()

@@ -1,10 +1,12 @@
 //! Parses the metrics of an API server: a few of thousands of lines in Prometheus' text format.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use seedbed_crds::RequestCounts;
 use seedbed_planner::Observed;
 use seedbed_planner::upgrade::preflight::{FeatureGates, RemovedApi};
+
+use crate::metrics::text::Sample;
 
 /// Deprecated API versions that were requested since the API server started.
 const DEPRECATED_REQUESTS: &str = "apiserver_requested_deprecated_apis";
@@ -26,8 +28,8 @@ pub(super) struct ApiMetrics {
 pub(super) fn parse(text: &str) -> ApiMetrics {
     let mut deprecated_requests = BTreeSet::new();
     let (mut alpha, mut has_gates) = (BTreeSet::new(), false);
-    for (name, labels, value) in text.lines().filter_map(parse_line) {
-        let label = |name: &str| labels.get(name).copied().unwrap_or_default().to_owned();
+    for sample @ Sample { name, value, .. } in text.lines().filter_map(Sample::parse) {
+        let label = |name: &str| sample.label(name).to_owned();
         match name {
             DEPRECATED_REQUESTS if value > 0.0 && !label("removed_release").is_empty() => {
                 let (group, version) = (label("group"), label("version"));
@@ -60,8 +62,8 @@ pub(super) fn parse(text: &str) -> ApiMetrics {
 /// forwarded to a Service or pod.
 pub(super) fn request_counts(text: &str) -> Observed<RequestCounts> {
     let (mut total, mut failed, mut found, mut started) = (0.0, 0.0, false, None);
-    for (name, labels, value) in text.lines().filter_map(parse_line) {
-        let label = |name: &str| labels.get(name).copied().unwrap_or_default();
+    for sample @ Sample { name, value, .. } in text.lines().filter_map(Sample::parse) {
+        let label = |name: &str| sample.label(name);
         match name {
             START_TIME => started = Some(value),
             REQUESTS if label("subresource") != "proxy" => {
@@ -93,22 +95,6 @@ pub(super) fn request_counts(text: &str) -> Observed<RequestCounts> {
 )]
 fn whole(number: f64) -> i64 {
     number as i64
-}
-
-/// Returns name, labels and value of a line; none if the line is not needed.
-fn parse_line(line: &str) -> Option<(&str, BTreeMap<&str, &str>, f64)> {
-    let (name, rest) = line.split_once(['{', ' '])?;
-    if ![DEPRECATED_REQUESTS, FEATURE_GATES, REQUESTS, START_TIME].contains(&name) {
-        return None;
-    }
-    let (labels, value) = rest.rsplit_once('}').unwrap_or(("", rest));
-    // No label value of these series contains a quotation mark or a comma.
-    let labels = labels
-        .split(',')
-        .filter_map(|pair| pair.split_once('='))
-        .map(|(key, value)| (key.trim(), value.trim_matches('"')))
-        .collect();
-    Some((name, labels, value.split_whitespace().next()?.parse().ok()?))
 }
 
 #[cfg(test)]

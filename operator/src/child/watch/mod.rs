@@ -1,5 +1,6 @@
 //! Watches a child cluster, and probes its API server.
 
+mod follow;
 mod state;
 
 use std::collections::BTreeMap;
@@ -8,13 +9,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{StreamExt, TryStreamExt};
+use follow::Selection;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Node, PodTemplateSpec};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::core::{ApiResource, DynamicObject, PartialObjectMeta};
-use kube::runtime::watcher::{self, Event};
-use kube::{Api, Client, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 use parking_lot::{Mutex, MutexGuard};
 use seedbed_workloads::ReleaseWorkload;
 use serde::de::DeserializeOwned;
@@ -23,7 +23,7 @@ pub(super) use state::WatchState;
 use tokio::sync::Notify;
 
 use crate::child::{ClusterKey, ObjectName, workloads};
-use crate::kube_ext::list::PAGE_SIZE;
+use crate::kube_ext::client::Connection;
 use crate::kube_ext::response::api_message;
 use crate::runtime::Clock;
 use crate::runtime::broadcaster::Broadcaster;
@@ -51,7 +51,7 @@ struct Probe {
 
 pub(super) struct ClusterWatcher {
     pub(super) key: ClusterKey,
-    pub(super) client: Client,
+    pub(super) connection: Connection,
     pub(super) state: Arc<Mutex<WatchState>>,
     pub(super) resync: Arc<Notify>,
     pub(super) clock: Arc<dyn Clock>,
@@ -61,36 +61,30 @@ pub(super) struct ClusterWatcher {
 impl ClusterWatcher {
     /// Probes the API server until it responds, watches until the state expires, and starts again. Probes are
     /// necessary because a suspended server keeps its connections open.
-    pub(super) async fn run(self) {
+    ///
+    /// Requests are boxed, so that an idle watcher has no room for them.
+    pub(super) async fn run(&self) {
         loop {
             self.wait_until_responsive().await;
-            let (all, client) = (watcher::Config::default, || self.client.clone());
-            let nodes = self.reflect(
-                Api::<Node>::all(client()),
-                all(),
-                |state| &mut state.nodes,
-                |node| (node.name_any(), Some(Arc::new(strip_node(node)))),
-            );
-            let (api, config) =
-                (Api::namespaced(client(), "kube-system"), all().fields("metadata.name=coredns"));
-            let coredns = self.reflect(
-                api,
-                config,
-                |state| &mut state.coredns,
-                |found| ((), Some(Arc::new(strip_deployment(found)))),
-            );
-            let api = Api::<PartialObjectMeta<NetworkPolicy>>::all(client());
-            let policies = self.reflect(
-                api,
-                all(),
-                |state| &mut state.network_policies,
-                |policy| (object_name(&policy), Some(())),
-            );
+            let all = |path| Selection { path, labels: None, fields: None };
+            let coredns = Deployment::url_path(&(), Some("kube-system"));
             tokio::select! {
                 () = self.wait_until_expired() => {}
-                () = nodes => {}
-                () = coredns => {}
-                () = policies => {}
+                () = self.reflect(
+                    all(Node::url_path(&(), None)),
+                    |state| &mut state.nodes,
+                    |node: Node| (node.name_any(), Some(Arc::new(strip_node(node)))),
+                ) => {}
+                () = self.reflect(
+                    Selection { fields: Some("metadata.name=coredns"), ..all(coredns) },
+                    |state| &mut state.coredns,
+                    |found| ((), Some(Arc::new(strip_deployment(found)))),
+                ) => {}
+                () = self.reflect(
+                    all(NetworkPolicy::url_path(&(), None)),
+                    |state| &mut state.network_policies,
+                    |policy: PartialObjectMeta<NetworkPolicy>| (object_name(&policy), Some(())),
+                ) => {}
                 () = self.check_workloads() => {}
                 () = self.watch_releases() => {}
             }
@@ -122,7 +116,7 @@ impl ClusterWatcher {
 
     /// Requests the version of the API server, and records the result.
     async fn probe(&self) -> Probe {
-        let result = self.client.apiserver_version().await;
+        let result = Box::pin(async { self.connection.client().apiserver_version().await }).await;
         let now = self.clock.now();
         let responded = result.is_ok();
         let (changed, state_valid) = {
@@ -144,7 +138,8 @@ impl ClusterWatcher {
 
     async fn check_workloads(&self) {
         loop {
-            let result = workloads::find_unsupported(&self.client).await;
+            let result =
+                Box::pin(async { workloads::find_unsupported(&self.connection.client()).await }).await;
             let now = self.clock.now();
             let is_supported = !matches!(&result, Ok(found) if !found.is_empty());
             let changed = {
@@ -169,36 +164,30 @@ impl ClusterWatcher {
     /// remain unnoticed.
     async fn reflect<K, N: Ord + Clone, V: Clone + PartialEq>(
         &self,
-        api: Api<K>,
-        config: watcher::Config,
+        selection: Selection,
         map: impl Fn(&mut WatchState) -> &mut Tracked<BTreeMap<N, V>>,
         read: impl Fn(K) -> (N, Option<V>),
     ) where
         K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
     {
-        let mut listed = BTreeMap::new();
         loop {
-            let mut events =
-                Box::pin(watcher::watcher(api.clone(), config.clone().page_size(PAGE_SIZE)).fuse());
-            let error = loop {
-                let changed = match events.try_next().await {
-                    Ok(Some(Event::Init)) => {
-                        listed.clear();
-                        false
-                    }
-                    Ok(Some(Event::InitApply(object))) => {
-                        let (key, value) = read(object);
-                        listed.extend(value.map(|value| (key, value)));
-                        false
-                    }
-                    Ok(Some(Event::InitDone)) => map(&mut self.lock()).set(std::mem::take(&mut listed)),
-                    Ok(Some(Event::Apply(object))) => map(&mut self.lock()).edit(read(object)),
-                    Ok(Some(Event::Delete(object))) => map(&mut self.lock()).edit((read(object).0, None)),
-                    Ok(None) => break "the watch ended".to_owned(),
-                    Err(error) => break watch_message(&error),
+            let follow = async {
+                let mut listed = BTreeMap::new();
+                let add = |object| {
+                    let (key, value) = read(object);
+                    listed.extend(value.map(|value| (key, value)));
                 };
+                let version = Box::pin(selection.list(&self.connection, add)).await?;
+                let changed = map(&mut self.lock()).set(listed);
                 self.updated(changed);
+                let edit = |object, exists| {
+                    let (key, value) = read(object);
+                    let changed = map(&mut self.lock()).edit((key, value.filter(|_| exists)));
+                    self.updated(changed);
+                };
+                selection.watch(&self.connection, version, edit).await
             };
+            let Err(error) = follow.await.map_err(|error| api_message(&error));
             tracing::debug!(cluster = %self.key, error, "watch of the child cluster failed, restarting");
             let now = self.clock.now();
             map(&mut self.lock()).fail(now, error);
@@ -219,13 +208,12 @@ impl ClusterWatcher {
             ApiResource::erase::<DaemonSet>(&()),
         ];
         let watches = kinds.iter().enumerate().map(|(index, kind)| {
-            let api = Api::<DynamicObject>::all_with(self.client.clone(), kind);
-            let config = watcher::Config::default().labels("app.kubernetes.io/managed-by=Helm");
+            let (path, labels) =
+                (DynamicObject::url_path(kind, None), Some("app.kubernetes.io/managed-by=Helm"));
             self.reflect(
-                api,
-                config,
+                Selection { path, labels, fields: None },
                 move |state| &mut state.releases.kinds[index],
-                |object| {
+                |object: DynamicObject| {
                     let value = serde_json::to_value(&object).unwrap_or_default();
                     (object_name(&object), ReleaseWorkload::read(&kind.kind, &value))
                 },
@@ -249,15 +237,6 @@ impl ClusterWatcher {
 
 fn object_name(object: &impl ResourceExt) -> ObjectName {
     ObjectName { namespace: object.namespace().unwrap_or_default(), name: object.name_any() }
-}
-
-fn watch_message(error: &watcher::Error) -> String {
-    use watcher::Error::{InitialListFailed, NoResourceVersion, WatchError, WatchFailed, WatchStartFailed};
-    match error {
-        InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error) => api_message(error),
-        WatchError(status) => format!("the API server answered {}: {}", status.code, status.message),
-        NoResourceVersion => error.to_string(),
-    }
 }
 
 /// Removes fields that change with each heartbeat, and large fields that the operator does not need.
@@ -293,6 +272,7 @@ fn strip_deployment(mut deployment: Deployment) -> Deployment {
 mod tests {
     use std::sync::atomic::{AtomicBool, Ordering};
 
+    use futures::StreamExt;
     use jiff::Timestamp;
     use seedbed_planner::Observed;
     use seedbed_workloads::unready;
@@ -404,13 +384,13 @@ mod tests {
             };
             let watcher = ClusterWatcher {
                 key: ClusterKey { namespace: "default".into(), name: "demo".into() },
-                client,
+                connection: client.into(),
                 state: fixture.state.clone(),
                 resync: fixture.resync.clone(),
                 clock: virtual_clock(),
                 triggers: fixture.triggers.clone(),
             };
-            tokio::spawn(watcher.run());
+            tokio::spawn(async move { watcher.run().await });
             fixture
         }
 

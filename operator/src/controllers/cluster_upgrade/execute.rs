@@ -23,7 +23,7 @@ pub async fn execute(
     ctx: &ControllerContext,
 ) -> Result<Option<String>, ReconcileError> {
     let (child, upgrade) = (&scope.child, metadata::uid(&scope.upgrade));
-    let node = metadata::name(&target.machine);
+    let node = target.machine.node_name().to_owned();
     match effect {
         Effect::AttachDisk => {
             let disk = AttachedDisk {
@@ -50,6 +50,7 @@ pub async fn execute(
         Effect::Uncordon => _ = child.uncordon_for(&node, &upgrade).await?,
         // These effects concern the upgrade itself, or the whole cluster.
         Effect::AcquireLock
+        | Effect::KeepSnapshot
         | Effect::CreateCheckJob
         | Effect::DeleteCheckJobs
         | Effect::ReleaseLock

@@ -14,7 +14,7 @@ use seedbed_planner::upgrade::execution::{self, Machine, UpgradeDecision, Upgrad
 
 use super::record::{ActiveUpgrade, JournalState};
 use super::scope::{MachineTarget, UpgradeScope};
-use super::{Reconciler, checks, execute, execution_status, observe_step};
+use super::{Reconciler, checks, cluster_snapshots, execute, execution_status, observe_step};
 use crate::cache::live;
 use crate::cluster_state::lock::{self, LockState};
 use crate::error::ReconcileError;
@@ -81,6 +81,11 @@ pub async fn reconcile_active(
     if upgrade.status.as_ref().is_none_or(|status| status.transitions != entry.transitions) {
         return update_status(&upgrade, &entry, None, Duration::ZERO, ctx).await;
     }
+    if let Some(restore) = cluster_snapshots::blocked_restore(&upgrade, &cluster, ctx) {
+        let entry = entry.with(&entry.upgrade_state().give_way_to(&restore, ctx.clock.now()));
+        lock::write_journal(client, &upgrade, &entry, version).await?;
+        return update_status(&upgrade, &entry, None, Duration::ZERO, ctx).await;
+    }
     let scope = match UpgradeScope::load(upgrade.clone(), entry.clone(), cluster, ctx).await? {
         Ok(scope) => scope,
         Err(why) => {
@@ -90,7 +95,13 @@ pub async fn reconcile_active(
     };
     let upgrade_state = entry.upgrade_state();
     let (observed, targets) = observe_step::observe(&scope, &upgrade_state, reconciler).await;
-    match execution::decide(&upgrade_state, &observed, ctx.clock.now()) {
+    let decision = execution::decide(&upgrade_state, &observed, ctx.clock.now());
+    if let Some(wait) =
+        cluster_snapshots::keep(&upgrade, &scope.cluster, &upgrade_state, &decision, ctx).await?
+    {
+        return update_status(&upgrade, &entry, Some(wait), POLL_INTERVAL, ctx).await;
+    }
+    match decision {
         UpgradeDecision::Persist(next) => {
             let entry = entry.with(&next);
             lock::write_journal(client, &upgrade, &entry, version).await?;

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use seedbed_crds::RollbackCause;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{ClusterUpgrade, ClusterUpgradeStatus, OnFailureAfterCommit};
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary};
@@ -54,6 +55,14 @@ fn summary(entry: &JournalEntry, upgrade_state: &UpgradeState, wait: Option<&Wai
             let message =
                 format!("{cause}; the cluster was restored from the snapshot and runs {}", entry.from);
             return ReadySummary::Stalled(Reason::RestoredFromSnapshot, message);
+        }
+        Some(Outcome::RolledBack)
+            if entry
+                .rollback
+                .as_ref()
+                .is_some_and(|rollback| rollback.cause == RollbackCause::ClusterRestored) =>
+        {
+            return ReadySummary::Stalled(Reason::Restored, cause);
         }
         Some(Outcome::RolledBack) => return ReadySummary::Stalled(Reason::RolledBack, rolled_back),
         // Not stalled, because the user wanted this end.

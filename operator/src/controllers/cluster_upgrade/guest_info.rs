@@ -40,14 +40,16 @@ pub async fn collect(
     let hypervisor = match hypervisor {
         Observed::Known(hypervisor) => hypervisor,
         Observed::Unknown(why) => {
-            let unknown = |m: &DevMachine| (metadata::name(m), Observed::Unknown(why.clone()));
+            let unknown = |m: &DevMachine| (m.node_name().to_owned(), Observed::Unknown(why.clone()));
             return nodes.iter().map(unknown).collect();
         }
     };
     stream::iter(nodes)
         .map(|node| {
             let (_, _, guest) = guest_of(&node, cluster, hypervisor.clone(), &ctx.clock);
-            async move { (metadata::name(&node), guest_info(&metadata::uid(&node), &guest, reconciler).await) }
+            async move {
+                (node.node_name().to_owned(), guest_info(&metadata::uid(&node), &guest, reconciler).await)
+            }
         })
         .buffered(CONCURRENCY)
         .collect()

@@ -2,6 +2,7 @@
 //! requested.
 
 mod checks;
+mod cluster_snapshots;
 mod execute;
 mod execution;
 mod execution_status;

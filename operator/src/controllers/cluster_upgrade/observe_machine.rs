@@ -63,7 +63,7 @@ async fn observe_machine(
     if is_kubelet {
         machine.node = scope
             .child
-            .cached_node(&machine.name)
+            .cached_node(target.machine.node_name())
             .map(|found| found.map(|node| view(&node, &metadata::uid(&scope.upgrade))));
         let node = machine.node.known().and_then(Option::as_ref);
         let is_upgraded = node.is_some_and(|node| node.kubelet == scope.to.to_string());
@@ -79,7 +79,7 @@ async fn observe_machine(
     }
     machine.job = job(upgrade_state, step, target, reconciler).await;
     if is_drained && machine.job == Observed::Known(Job::NotStarted) {
-        machine.drain = Observed::from(scope.child.evictable_pods(&machine.name).await)
+        machine.drain = Observed::from(scope.child.evictable_pods(target.machine.node_name()).await)
             .map(|pods| Drain { remaining: pods.len(), blocked: None });
     }
     if step.phase == UpgradePhase::Preload {

@@ -14,6 +14,7 @@ use seedbed_hypervisor::Hypervisor;
 use seedbed_planner::Observed;
 use seedbed_planner::capacity::check_snapshots_fit;
 use seedbed_planner::conditions::ReadySummary;
+use seedbed_planner::hibernation;
 use seedbed_planner::machine::Outage;
 use seedbed_planner::upgrade::preflight::{
     self, ClusterInspection, GuestInfo, NodeSummary, Operation, PreflightInput, ReleaseAvailability,
@@ -28,6 +29,7 @@ use crate::hosts::capacity::{host_capacity, resource_request};
 use crate::hosts::releases;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
+use crate::resources::cluster::hibernation_stage;
 use crate::resources::cluster::missing_host;
 use crate::resources::conditions::{HasConditions, find};
 use crate::resources::machine::control_planes;
@@ -128,18 +130,23 @@ pub async fn run(
     })))
 }
 
-/// Returns the machines of pools that hold their version, each with its pool.
+/// The checks know machines by the names of their nodes.
+fn node_name(machine: &DevMachine) -> String {
+    machine.node_name().to_owned()
+}
+
+/// Returns the nodes of pools that hold their version, each with its pool.
 pub fn held_machines(cluster: &DevCluster, ctx: &ControllerContext) -> BTreeMap<String, String> {
     let is_held = |pool: &NodePool| pool.spec.hold_version;
-    ctx.caches.machines_by_pool(cluster, is_held)
+    ctx.caches.nodes_by_pool(cluster, is_held)
 }
 
 /// Returns the names of the nodes whose kubelets the upgrade replaces.
 fn machines_to_upgrade(cluster: &DevCluster, ctx: &ControllerContext) -> Vec<String> {
     let keeps_version = |pool: &NodePool| pool.spec.hold_version || is_replaced(pool);
-    let others = ctx.caches.machines_by_pool(cluster, keeps_version);
+    let others = ctx.caches.nodes_by_pool(cluster, keeps_version);
     let machines = ctx.caches.machines_of_cluster(cluster);
-    let nodes = machines.iter().filter(|m| machine::is_node(m)).map(ResourceExt::name_any);
+    let nodes = machines.iter().filter(|m| machine::is_node(m)).map(node_name);
     nodes.filter(|name| !others.contains_key(name)).collect()
 }
 
@@ -258,18 +265,19 @@ async fn observe(
         },
         to,
         paused: cluster.spec.paused,
+        hibernates: hibernation::is_resting(hibernation_stage(cluster)),
         ready: ready(cluster),
         addons: addons(cluster),
         operations: operations(upgradable),
         release,
         capacity,
         checks: Vec::new(),
-        control_planes: upgradable.control_planes.iter().map(ResourceExt::name_any).collect(),
-        machines: upgradable.machines.iter().map(ResourceExt::name_any).collect(),
+        control_planes: upgradable.control_planes.iter().map(node_name).collect(),
+        machines: upgradable.machines.iter().map(node_name).collect(),
         outages: upgradable
             .machines
             .iter()
-            .filter_map(|m| Some((m.name_any(), Outage::of(&m.spec)?)))
+            .filter_map(|m| Some((node_name(m), Outage::of(&m.spec)?)))
             .collect(),
         nodes: view.nodes.map(|nodes| {
             let held = held_machines(cluster, ctx);
@@ -370,7 +378,9 @@ fn ready(cluster: &DevCluster) -> Observed<Result<(), String>> {
     let Some(ready) = ready.filter(|_| status.observed_generation == cluster.metadata.generation) else {
         return Observed::unknown("the operator has not reconciled the current spec yet");
     };
-    if ready.status == "False" && ready.reason == Reason::Paused.as_str() {
+    if ready.status == "False"
+        && [Reason::Paused, Reason::Hibernated].iter().any(|reason| ready.reason == reason.as_str())
+    {
         return Observed::Known(Ok(()));
     }
     is_true(ready)

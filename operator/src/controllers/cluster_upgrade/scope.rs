@@ -155,17 +155,17 @@ impl UpgradeScope {
         control_planes(&machines).into_iter().map(ResourceExt::name_any).find(|name| !is_planned(name))
     }
 
-    /// Returns the names of the machines that are nodes. Other nodes of the cluster are not upgraded.
+    /// Returns the names of the machines' nodes. Other nodes of the cluster are not upgraded.
     pub fn joined(&self, ctx: &ControllerContext) -> Vec<String> {
         let machines = ctx.caches.machines_of_cluster(&self.cluster).into_iter();
-        machines.filter(machine::is_node).map(|m| m.name_any()).collect()
+        machines.filter(machine::is_node).map(|m| m.node_name().to_owned()).collect()
     }
 
-    /// Returns the names of machines that keep their kubelet version: their pools held it when the upgrade
+    /// Returns the names of nodes that keep their kubelet version: their pools held it when the upgrade
     /// was planned, or are replaced afterwards.
     pub fn machines_allowed_to_lag(&self, ctx: &ControllerContext) -> BTreeSet<String> {
         let keeps_version = |pool: &NodePool| !self.has_step(UpgradePhase::Nodes, &pool.name_any());
-        ctx.caches.machines_by_pool(&self.cluster, keeps_version).into_keys().collect()
+        ctx.caches.nodes_by_pool(&self.cluster, keeps_version).into_keys().collect()
     }
 
     /// Returns true if the machine gets the new kubelet, or the machine that replaces it does.

@@ -1,5 +1,6 @@
 //! Events that cause a reconcile of a `ClusterUpgrade`.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use kube::ResourceExt;
@@ -54,7 +55,7 @@ fn upgrades_of(
     ctx.caches.upgrade_index.object_refs(&cluster_key(namespace, cluster))
 }
 
-fn cluster_changes(cluster: &DevCluster) -> impl PartialEq + Send + use<> {
+fn cluster_changes(cluster: &DevCluster) -> impl Debug + use<> {
     let status = cluster.status.as_ref();
     (
         (cluster.uid(), cluster.metadata.generation),
@@ -64,7 +65,7 @@ fn cluster_changes(cluster: &DevCluster) -> impl PartialEq + Send + use<> {
     )
 }
 
-fn pool_changes(pool: &NodePool) -> impl PartialEq + Send + use<> {
+fn pool_changes(pool: &NodePool) -> impl Debug + use<> {
     (
         (pool.uid(), pool.metadata.generation),
         pool.metadata.deletion_timestamp.clone(),
@@ -73,7 +74,7 @@ fn pool_changes(pool: &NodePool) -> impl PartialEq + Send + use<> {
     )
 }
 
-fn release_changes(release: &KubernetesRelease) -> impl PartialEq + Send + use<> {
+fn release_changes(release: &KubernetesRelease) -> impl Debug + use<> {
     let status = release.status.as_ref();
     ((release.uid(), release.metadata.generation), status.map(|s| s.hosts.clone()))
 }

@@ -5,8 +5,8 @@ mod status;
 use std::time::Duration;
 
 use seedbed_crds::Addon;
-use seedbed_pki::Lifetime;
-use seedbed_planner::addons::{self, AddonChange, AddonJob, AddonObservation, Addons, desired};
+use seedbed_pki::{IssuedCertificate, Lifetime};
+use seedbed_planner::addons::{self, AddonChange, AddonJob, AddonObservation, Addons, DesiredAddon};
 use seedbed_planner::names::ingress_domain;
 use seedbed_planner::pod_network::{self, ClusterAddresses};
 use seedbed_planner::upgrade::Version;
@@ -50,7 +50,7 @@ pub async fn observe(
         return Ok(None);
     }
     Ok(Some(match (&scope.child, requirements(scope)) {
-        (Some(child), Ok(requirements)) => match read(requirements, &**child, ctx).await {
+        (Some(child), Ok(requirements)) => match read(requirements, &domain(scope), &**child, ctx).await {
             Err(error) if error.is_newer_format() => return Err(error),
             result => Observed::from(result),
         },
@@ -78,6 +78,7 @@ fn requirements(scope: &ClusterScope) -> Result<(bool, Version), String> {
 
 async fn read(
     (node_ready, version): (bool, Version),
+    domain: &str,
     child: &dyn ChildCluster,
     ctx: &ControllerContext,
 ) -> Result<AddonState, ReconcileError> {
@@ -87,7 +88,12 @@ async fn read(
     let has_certificate = child.ingress_certificate().await?.is_some_and(|certificate| {
         // A certificate that cannot be read is replaced, too.
         let lifetime = Lifetime::of_certificate("the ingress certificate", &certificate.cert_pem);
-        certificate.ca_pem == ca.cert_pem && lifetime.is_ok_and(|lifetime| !lifetime.needs_renewal(now))
+        // A clone starts with the certificate of its source.
+        let is_for_domain = IssuedCertificate::dns_names(&certificate.cert_pem)
+            .is_ok_and(|names| names.iter().any(|name| name == domain));
+        is_for_domain
+            && certificate.ca_pem == ca.cert_pem
+            && lifetime.is_ok_and(|lifetime| !lifetime.needs_renewal(now))
     });
     let jobs = child.addon_jobs().await?;
     for ExistingAddonJob { job, .. } in &jobs {
@@ -96,10 +102,18 @@ async fn read(
     Ok(AddonState { jobs, has_certificate, node_ready, version })
 }
 
+fn desired(scope: &ClusterScope, version: Version) -> Vec<DesiredAddon> {
+    addons::desired(&scope.cluster.spec, version, scope.allocations().map(|found| found.node_cidr))
+}
+
+fn domain(scope: &ClusterScope) -> String {
+    ingress_domain(&metadata::namespace(&scope.cluster), &metadata::name(&scope.cluster))
+}
+
 pub fn for_planner(scope: &ClusterScope, state: &ObservedAddons) -> Option<Addons> {
     let (state, spec) = (state.as_ref()?.known()?, &scope.cluster.spec);
     Some(Addons {
-        desired: desired(spec, state.version),
+        desired: desired(scope, state.version),
         oversized: addons::oversized(spec).into_iter().map(|(name, _)| name.to_owned()).collect(),
         observed: AddonObservation {
             jobs: state.jobs.iter().map(|existing| existing.job.clone()).collect(),
@@ -169,7 +183,7 @@ async fn issue_certificate(
     ctx: &ControllerContext,
 ) -> Result<(), ReconcileError> {
     let ca = ctx.cluster_state.ingress_ca(&ctx.settings.namespace).await?;
-    let domain = ingress_domain(&metadata::namespace(&scope.cluster), &metadata::name(&scope.cluster));
+    let domain = domain(scope);
     let names = [format!("*.{domain}"), domain];
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let lifetime = Lifetime::starting(ctx.clock.now().as_second(), CERTIFICATE_LIFETIME);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kube::Api;
-use kube::api::{ObjectMeta, PostParams};
+use kube::api::PostParams;
 use seedbed_crds::{
     DeletionPolicy, DesiredPowerState, DevCluster, DevMachine, DevMachineSpec, LocalReference, MachineRole,
     NetworkConnection,
@@ -15,10 +15,12 @@ use seedbed_planner::machine_template::{self, Template};
 use seedbed_planner::names;
 
 use super::addons::ObservedAddons;
-use super::scope::{self, ClusterScope};
+use super::scope::ClusterScope;
 use super::{
     addons, etcd_recovery, health_check, lost_allocations, network, observe, orphaned_nodes, upgrades,
 };
+use crate::cache::live;
+use crate::cluster_state::argocd_secret::ArgoCdSecret;
 use crate::cluster_state::{allocations, lock, secrets};
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
@@ -42,13 +44,22 @@ pub async fn execute(
         Effect::CreatePki => {
             // Its credentials and watches are based on keys that no longer exist.
             ctx.child_clients.evict(cluster);
-            ctx.cluster_state.create_pki(cluster).await
+            ctx.cluster_state.create_pki(cluster, scope.source().map(|source| &source.keys)).await
         }
         Effect::UpdateSecretOwners => ctx.cluster_state.update_secret_owners(cluster).await,
         Effect::EnsureNetwork => network::ensure_network(scope, ctx).await,
         Effect::DeleteStaleReservations => network::delete_stale_reservations(scope, ctx).await,
         Effect::RestoreReservations => network::restore_reservations(scope, ctx).await,
         Effect::CreateControlPlane => create_control_plane(scope, 0, &cluster.spec.version, ctx).await,
+        Effect::CloneControlPlanes(indices) => {
+            let Some(source) = scope.source() else { return Ok(()) };
+            for member in
+                source.contents.control_planes().filter(|member| indices.contains(&member.address_index))
+            {
+                source.create_machine(member, cluster, None, None, ctx).await?;
+            }
+            Ok(())
+        }
         Effect::ScaleControlPlane(change) => scale_control_plane(change, scope, ctx).await,
         Effect::RecordRecovery(recovery) => etcd_recovery::record(recovery, scope, ctx).await,
         Effect::RebuildEtcd(recovery) => etcd_recovery::start_job(&recovery, scope, ctx).await,
@@ -82,6 +93,9 @@ pub async fn execute(
         },
         Effect::DeleteSecrets => delete_secrets(scope, ctx).await,
         Effect::RemoveFinalizer => {
+            if let Some(namespace) = &ctx.settings.argocd_namespace {
+                ArgoCdSecret::new(&ctx.client, namespace, cluster).delete().await?;
+            }
             ctx.child_clients.evict(cluster);
             ctx.cluster_state.evict(&metadata::uid(cluster));
             ctx.writes.remove_finalizer(&ctx.client, cluster).await
@@ -113,7 +127,7 @@ async fn scale_control_plane(
     if lock::is_locked(&ctx.client, &scope.cluster).await? {
         return Ok(());
     }
-    let machines = scope::list_machines(&scope.cluster, ctx).await?;
+    let machines = live::machines(&ctx.client, &scope.cluster).await?;
     let control_planes = machine::control_planes(&machines);
     let states = |machines: &[&DevMachine]| -> BTreeMap<_, _> {
         machines.iter().map(|m| (metadata::uid(*m), observe::control_plane_machine(scope, m))).collect()
@@ -145,8 +159,6 @@ async fn create_control_plane(
     let name = names::control_plane(&metadata::name(cluster), index);
     let contents = file_contents::read(cluster, None, ctx).await?.contents;
     let contents = contents.map_err(|missing| ReconcileError::step(StepKind::Render, missing))?;
-    let mut labels = metadata::cluster_labels(cluster);
-    labels.insert(names::ROLE_LABEL.to_owned(), names::role_label(MachineRole::ControlPlane).to_owned());
     let mut template = cluster.spec.clone();
     if template.version != version {
         // `releaseRef` belongs to the version that an upgrade has yet to install.
@@ -159,20 +171,14 @@ async fn create_control_plane(
         role: MachineRole::ControlPlane,
         version: version.to_owned(),
         release_ref: ctx.caches.release_ref(cluster, version),
+        source: None,
         machine: cluster.spec.control_plane.machine.clone(),
         template_hash: machine_template::control_plane_hash(&template, &contents),
         power_state: DesiredPowerState::default(),
         network: NetworkConnection::default(),
     };
-    let mut machine = DevMachine::new(&name, spec);
-    machine.metadata = ObjectMeta {
-        namespace: cluster.metadata.namespace.clone(),
-        labels: Some(labels),
-        annotations: Some(Template { cluster: &template, pool: None, contents: &contents }.annotations()),
-        finalizers: Some(vec![names::FINALIZER.to_owned()]),
-        owner_references: metadata::owner_reference(cluster).map(|o| vec![o]),
-        ..machine.metadata
-    };
+    let annotations = Template { cluster: &template, pool: None, contents: &contents }.annotations();
+    let machine = machine::new(cluster, None, index, spec, annotations);
     let api = Api::<DevMachine>::namespaced(ctx.client.clone(), &metadata::namespace(cluster));
     match api.create(&PostParams::default(), &machine).await {
         Ok(_) => Ok(()),

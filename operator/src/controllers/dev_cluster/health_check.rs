@@ -27,9 +27,12 @@ pub fn observe(scope: &ClusterScope, clock: &dyn Clock) -> Vec<CheckedMachine> {
     };
     let checked = |machine: &DevMachine| {
         let name = metadata::name(machine);
-        let node = nodes.iter().find(|node| node.metadata.name == machine.metadata.name);
-        let watched =
-            scope.view.not_ready_since.get(&name).map(|since| clock.elapsed().saturating_sub(*since));
+        let node = nodes.iter().find(|node| node.metadata.name.as_deref() == Some(machine.node_name()));
+        let watched = scope
+            .view
+            .not_ready_since
+            .get(machine.node_name())
+            .map(|since| clock.elapsed().saturating_sub(*since));
         let watched = SignedDuration::try_from(watched.unwrap_or_default()).unwrap_or(SignedDuration::MAX);
         CheckedMachine {
             control_plane: machine.spec.role == MachineRole::ControlPlane,
@@ -58,7 +61,7 @@ pub async fn replace(
     };
     // The watches can be late: etcd may have lost its quorum, an upgrade may have started, and the kubelet may have recovered.
     let Some(child) = &scope.child else { return Ok(()) };
-    let node = child.get_node(name).await?;
+    let node = child.get_node(machine.node_name()).await?;
     let cause = if machine::is_lost(machine) {
         "the host no longer has its disk"
     } else if node.is_none_or(|node| nodes::is_ready(&node))

@@ -9,7 +9,8 @@ use seedbed_hypervisor::{Hypervisor, NetworkInfo, PowerState};
 use seedbed_planner::allocation::{self, Allocations};
 use seedbed_planner::names;
 
-use super::scope::{self, ClusterScope};
+use super::scope::ClusterScope;
+use crate::cache::live;
 use crate::error::{ReconcileError, StepKind};
 use crate::hosts::guest::guest_of;
 use crate::hosts::guest_jobs::{JobProgress, job_progress};
@@ -38,7 +39,7 @@ pub async fn restore(scope: &ClusterScope, ctx: &ControllerContext) -> Result<()
     };
     let cluster = &scope.cluster;
     let stored = ctx.cluster_state.reload_allocations(cluster).await?;
-    let machines = scope::list_machines(cluster, ctx).await?;
+    let machines = live::machines(&ctx.client, cluster).await?;
     let network = hypervisor.network(&scope.network()).await?;
     let found = stored.as_ref().map(|stored| &stored.allocations);
     let mut restored = with_reserved_addresses(cluster, found, &machines, network.as_ref())
@@ -119,6 +120,7 @@ fn with_reserved_addresses(
         (Some(found), _) => found.clone(),
         (None, Some(node_cidr)) => Allocations {
             recovery: None,
+            inherited: BTreeMap::new(),
             node_cidr,
             bridge: names::bridge(&uid),
             machines: BTreeMap::new(),

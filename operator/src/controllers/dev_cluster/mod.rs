@@ -4,7 +4,9 @@
 mod addons;
 mod etcd_recovery;
 mod execute;
+mod expiry;
 mod health_check;
+mod hibernation;
 mod lost_allocations;
 mod network;
 mod observe;
@@ -81,12 +83,22 @@ async fn reconcile(cached: &DevCluster, ctx: &ControllerContext) -> Result<Actio
             Err(error) => report_failure(&api, &cluster, None, effect.describe(), error, ctx).await,
         };
     }
+    let acts = !is_deleting && !cluster.spec.paused;
+    let expiry = if acts { expiry::reconcile(&api, &cluster, ctx).await? } else { None };
+    if expiry == Some(Duration::ZERO) {
+        return Ok(Action::requeue(POLL_INTERVAL));
+    }
+    let due =
+        expiry.into_iter().chain(hibernation::next_change(&cluster, ctx)).min().unwrap_or(Duration::MAX);
     if cluster.host().is_none() {
         match placement::reconcile(&api, &cluster, ctx).await {
             Ok(Some(action)) => return Ok(action),
             Ok(None) => {}
             Err(error) => return report_failure(&api, &cluster, None, "choosing a host", error, ctx).await,
         }
+    }
+    if acts && let Some(action) = hibernation::reconcile(&api, &cluster, due, ctx).await? {
+        return Ok(action);
     }
     let scope = match Box::pin(scope::load(cluster.clone(), ctx)).await {
         Err(error) if error.is_newer_format() => {
@@ -101,12 +113,14 @@ async fn reconcile(cached: &DevCluster, ctx: &ControllerContext) -> Result<Actio
     if has_api && !scope.child_has_synced {
         return Ok(Action::requeue(INITIAL_SYNC_INTERVAL));
     }
-    reconcile_normal(&api, &scope, ctx).await
+    reconcile_normal(&api, &scope, due, ctx).await
 }
 
+/// Reconciles a cluster that runs, and again when something is `due` at the latest.
 async fn reconcile_normal(
     api: &Api<DevCluster>,
     scope: &ClusterScope,
+    due: Duration,
     ctx: &ControllerContext,
 ) -> Result<Action, ReconcileError> {
     let observation = async {
@@ -143,7 +157,8 @@ async fn reconcile_normal(
     if let Some(error) = error {
         return Err(error);
     }
-    let mut interval = requeue_after(&decision, cluster::Effect::completes_asynchronously, &*ctx.random);
+    let mut interval =
+        requeue_after(&decision, cluster::Effect::completes_asynchronously, &*ctx.random).min(due);
     if addons::is_working(&addons) {
         interval = interval.min(ADDON_POLL_INTERVAL);
     }

@@ -11,7 +11,8 @@ use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::NetworkState;
 use seedbed_planner::{Observed, ipam, names};
 
-use super::scope::{self, ClusterScope};
+use super::scope::ClusterScope;
+use crate::cache::live;
 use crate::cluster_state::allocations::{self, StoredAllocations};
 use crate::cluster_state::node_cidrs::{self, HostCidrs};
 use crate::error::{ReconcileError, StepKind};
@@ -152,6 +153,12 @@ pub async fn allocate(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(
         machines: BTreeMap::new(),
         initialized: false,
         recovery: None,
+        inherited: scope
+            .source()
+            .into_iter()
+            .flat_map(|source| &source.contents.machines)
+            .map(|member| (member.address_index, member.pool().map(str::to_owned)))
+            .collect(),
     };
     // The API server may execute the request even if its response is lost.
     host_cidrs.reserve(&metadata::uid(&scope.cluster), allocations.node_cidr, ctx.clock.elapsed());
@@ -168,7 +175,7 @@ pub async fn release_node_cidr(scope: &ClusterScope, ctx: &ControllerContext) ->
 }
 
 pub async fn ensure_network(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    let Some((_, hypervisor)) = &scope.host else {
+    let Some((host, hypervisor)) = &scope.host else {
         return Ok(());
     };
     // Machines may have received addresses since the observation.
@@ -190,7 +197,9 @@ pub async fn ensure_network(scope: &ClusterScope, ctx: &ControllerContext) -> Re
         address: ipam::api_server_address(node_cidr),
         is_exact: true,
     });
+    let routed = host.spec.libvirt.as_ref().and_then(|libvirt| libvirt.routed.as_ref());
     let spec = NetworkSpec {
+        routed_through: routed.map(|routed| routed.interface.clone()),
         name: scope.network(),
         bridge: stored.allocations.bridge.clone(),
         cidr: stored.allocations.node_cidr,
@@ -217,7 +226,7 @@ pub async fn delete_stale_reservations(
     let Some(stored) = ctx.cluster_state.reload_allocations(&scope.cluster).await? else {
         return Ok(());
     };
-    let machines = scope::list_machines(&scope.cluster, ctx).await?;
+    let machines = live::machines(&ctx.client, &scope.cluster).await?;
     let remaining = current_allocations(&stored, &machines);
     if remaining != stored.allocations {
         // The next reconcile deletes the reservations.

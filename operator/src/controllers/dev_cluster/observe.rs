@@ -8,10 +8,11 @@ use seedbed_planner::machine_template::Template;
 use seedbed_planner::{Observed, local_volumes, machine_template, names};
 
 use super::addons::ObservedAddons;
-use super::scope::{self, ClusterScope};
+use super::scope::ClusterScope;
 use super::{
     addons, etcd_recovery, health_check, lost_allocations, network, orphaned_nodes, upgrades, validation,
 };
+use crate::cache::live;
 use crate::cluster_state::access::api_server_address;
 use crate::cluster_state::{allocations, secrets};
 use crate::error::ReconcileError;
@@ -45,6 +46,8 @@ pub async fn observe(
         Ok(contents) if initialized => {
             Template { cluster: &scope.cluster.spec, pool: None, contents }.matches(machine)
         }
+        // A new machine would get the same disks.
+        Ok(_) if machine.spec.source.is_some() => true,
         Ok(contents) => {
             machine_template::control_plane_hash(&scope.cluster.spec, contents) == machine.spec.template_hash
         }
@@ -61,6 +64,18 @@ pub async fn observe(
     Ok(ClusterObservation {
         paused: scope.cluster.spec.paused,
         spec: validation::validate(scope, &files, lacks_network, ctx).await?,
+        source_problem: scope
+            .source
+            .as_ref()
+            .and_then(|source| source.as_ref().err().cloned())
+            .filter(|_| !scope.is_bootstrapped()),
+        missing_from_source: scope
+            .source()
+            .into_iter()
+            .flat_map(|source| source.missing(&scope.machines))
+            .filter_map(|member| member.pool().is_none().then_some(member.address_index))
+            .collect(),
+        restore: ctx.caches.active_restore(&scope.cluster).as_ref().map(metadata::name),
         host: match &scope.host {
             None => Observed::unknown("the HypervisorHost does not exist"),
             Some((_, hypervisor)) => Observed::from(hypervisor.host().await).map(drop),
@@ -137,7 +152,7 @@ async fn machines_with_keys(
     cluster: &DevCluster,
     ctx: &ControllerContext,
 ) -> Result<Vec<String>, ReconcileError> {
-    let machines = scope::list_machines(cluster, ctx).await?;
+    let machines = live::machines(&ctx.client, cluster).await?;
     let control_planes = machine::control_planes(&machines).into_iter();
     let is_started = |machine: &&DevMachine| machine.status.as_ref().is_some_and(|s| s.bootstrap.is_some());
     Ok(control_planes.filter(is_started).map(metadata::uid).collect())

@@ -7,7 +7,8 @@ use kube::ResourceExt;
 use seedbed_crds::DevMachine;
 use seedbed_planner::names;
 
-use super::scope::{self, ClusterScope};
+use super::scope::ClusterScope;
+use crate::cache::live;
 use crate::child::nodes;
 use crate::error::ReconcileError;
 use crate::kube_ext::events::EventType;
@@ -29,7 +30,7 @@ pub async fn delete(
     let Some(child) = ctx.child_clients.client_for(&scope.cluster, scope.stored.as_ref()).await? else {
         return Ok(());
     };
-    let machines = scope::list_machines(&scope.cluster, ctx).await?;
+    let machines = live::machines(&ctx.client, &scope.cluster).await?;
     for name in names {
         let Some(node) = child.get_node(name).await? else {
             continue;
@@ -49,8 +50,12 @@ pub async fn delete(
 /// not report. A node that a user joined stays, and one that waits for a finalizer is deleted already.
 fn is_orphaned(node: &Node, machines: &[DevMachine], scope: &ClusterScope) -> bool {
     let provider_id = node.spec.as_ref().and_then(|spec| spec.provider_id.as_deref());
-    provider_id.zip(scope.cluster.host()).is_some_and(|(id, host)| names::is_on_host(id, host))
+    // The nodes of an imported snapshot name the host on which it was taken.
+    let has_snapshot = machines.iter().any(|machine| machine.spec.source.is_some());
+    provider_id
+        .zip(scope.cluster.host())
+        .is_some_and(|(id, host)| names::is_on_host(id, host) || has_snapshot && names::is_machine(id))
         && node.metadata.deletion_timestamp.is_none()
         && !nodes::is_ready(node)
-        && !machines.iter().any(|machine| machine.name_any() == node.name_any())
+        && !machines.iter().any(|machine| machine.node_name() == node.name_any())
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use kube::Api;
 use seedbed_crds::{DevCluster, DevMachine, HypervisorHost, NodePool};
 use seedbed_hypervisor::{Hypervisor, Owner};
 use seedbed_planner::allocation::Allocations;
@@ -11,15 +10,16 @@ use seedbed_planner::local_volumes::LocalVolumes;
 use seedbed_planner::{Observed, names};
 
 use super::pod_problems::PodProblems;
+use crate::cache::live;
 use crate::child::{CachedState, ChildCluster};
 use crate::cluster_state::allocations::StoredAllocations;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
-use crate::kube_ext::metadata::describe;
+use crate::reconcile::snapshots::{self, Source};
 use crate::reconcile::{ControllerContext, local_volumes};
 use crate::render::ClusterConfig;
-use crate::resources::cluster::has_addons;
-use crate::resources::{machine, timing_profile};
+use crate::resources::cluster::{has_addons, is_initialized};
+use crate::resources::{machine, timing_profile, upgrade};
 
 /// A cluster with the objects that it references.
 pub struct ClusterScope {
@@ -34,6 +34,10 @@ pub struct ClusterScope {
     pub config: Option<ClusterConfig>,
     pub machines: Vec<DevMachine>,
     pub pools: Vec<NodePool>,
+    /// The snapshot of a clone that is not initialized, or why it cannot use it.
+    pub source: Option<Result<Source, Wait>>,
+    /// How to approve its upgrade, while that waits for it.
+    pub missing_approval: Option<String>,
     /// The volumes on its nodes. They are read only if a machine may have to be created or deleted.
     pub volumes: Observed<LocalVolumes>,
     /// The client of its own API; none before it has an address and keys, or if these are unusable.
@@ -65,6 +69,10 @@ impl ClusterScope {
     /// Returns the allocations without their stored object.
     pub fn allocations(&self) -> Option<&Allocations> {
         self.stored.as_ref().map(|stored| &stored.allocations)
+    }
+
+    pub fn source(&self) -> Option<&Source> {
+        self.source.as_ref()?.as_ref().ok()
     }
 
     pub fn control_planes(&self) -> Vec<&DevMachine> {
@@ -124,7 +132,7 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
     let mut machines = ctx.caches.machines_of_cluster(&cluster);
     if machines.is_empty() && cluster.metadata.deletion_timestamp.is_some() {
         // The next effects of a deletion cannot be reverted, and a stale cache may not contain a new machine.
-        machines = list_machines(&cluster, ctx).await?;
+        machines = live::machines(&ctx.client, &cluster).await?;
     }
     machines.iter().try_for_each(machine::check_format)?;
     let (child, view) = match ctx.child_clients.client_for(&cluster, stored.as_ref()).await {
@@ -146,7 +154,16 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
         }
         _ => PodProblems::default(),
     };
+    let waiting = ctx.caches.active_upgrade(&cluster).filter(upgrade::waits_for_approval);
+    let is_new = !is_initialized(&cluster, stored.as_ref().map(|stored| &stored.allocations))
+        && cluster.metadata.deletion_timestamp.is_none();
+    let source = match cluster.spec.source.as_ref().filter(|_| is_new) {
+        Some(source) => Some(snapshots::load(&source.snapshot_ref.name, &cluster, &cluster, ctx).await?),
+        None => None,
+    };
     let mut scope = ClusterScope {
+        source,
+        missing_approval: waiting.and_then(|waiting| upgrade::missing_approval(&waiting, &cluster)),
         pod_problems,
         pools: ctx.caches.pools_of_cluster(&cluster),
         volumes: Observed::NOT_READ,
@@ -164,18 +181,4 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
         scope.volumes = local_volumes::read(&scope.cluster, ctx).await?;
     }
     Ok(scope)
-}
-
-pub async fn list_machines(
-    cluster: &DevCluster,
-    ctx: &ControllerContext,
-) -> Result<Vec<DevMachine>, ReconcileError> {
-    let selector = format!("{}={}", names::CLUSTER_LABEL, metadata::name(cluster));
-    let params = kube::api::ListParams::default().labels(&selector);
-    let list = Api::<DevMachine>::namespaced(ctx.client.clone(), &metadata::namespace(cluster))
-        .list(&params)
-        .await
-        .map_err(|e| ReconcileError::api(format!("{}: list machines", describe(cluster)), e))?;
-    let is_owned = |machine: &DevMachine| metadata::cluster_uid(machine) == cluster.metadata.uid.as_deref();
-    Ok(list.items.into_iter().filter(is_owned).collect())
 }

@@ -8,7 +8,7 @@ use seedbed_crds::{
     ClusterUpgrade, ClusterUpgradeSpec, DevCluster, LocalReference, OnFailureAfterCommit, default_soak,
 };
 use seedbed_planner::Observed;
-use seedbed_planner::names::GENERATION_ANNOTATION;
+use seedbed_planner::names::{GENERATION_ANNOTATION, RESTORED_ANNOTATION};
 use seedbed_planner::upgrade::Version;
 use seedbed_planner::upgrade::version_target::{Upgrade, VersionObservation};
 
@@ -45,6 +45,10 @@ pub fn observe(scope: &ClusterScope, ctx: &ControllerContext) -> Option<VersionO
         running,
         releases: ctx.caches.release_versions().iter().filter_map(|text| Version::parse(text)).collect(),
         upgrades: upgrades(scope, ctx),
+        restored: scope.machines.iter().any(|machine| {
+            machine.annotations().get(RESTORED_ANNOTATION).and_then(|text| text.parse().ok())
+                == cluster.metadata.generation
+        }),
     })
 }
 
@@ -112,6 +116,7 @@ pub async fn create(
         // `spec.upgrade` of the cluster decides, so that its changes apply to existing upgrades too.
         approval: None,
         approved: false,
+        keep_snapshot: false,
         skip_preflight: Vec::new(),
     };
     let generation = cluster.metadata.generation.unwrap_or_default().to_string();

@@ -19,7 +19,7 @@ use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::file_contents::Files;
 use crate::render::ClusterConfig;
-use crate::resources::cluster::is_initialized;
+use crate::resources::cluster::{evaluate_schedules, is_initialized};
 use crate::resources::{release, timing_profile};
 
 /// Returns the first error, or else warnings about settings that only a cluster which already runs may have.
@@ -39,7 +39,9 @@ pub async fn validate(
                 "spec.hostRef: no HypervisorHost named {name} exists: create it, or reference an existing one"
             ),
             Some(_) => {
-                format!("the cluster is on HypervisorHost {name}, which no longer exists: create it again")
+                format!(
+                    "the cluster is on HypervisorHost {name}, which no longer exists: create that host again"
+                )
             }
         };
         return problem(Reason::HostNotFound, message);
@@ -62,6 +64,9 @@ pub async fn validate(
             spec.control_plane.replicas,
             host.name_any()
         );
+        return problem(Reason::InvalidSpec, message);
+    }
+    if let Err(message) = evaluate_schedules(&scope.cluster, ctx.clock.now()) {
         return problem(Reason::InvalidSpec, message);
     }
     if let Some((reason, message)) = validate_release(spec, &ctx.caches) {

@@ -30,6 +30,10 @@ pub fn controller(
             let name = machine.0.as_ref().ok()?.spec.cluster_ref.name.clone();
             Some(ObjectRef::new(&name).within(&machine.namespace()?))
         }))
+        .reconcile_on(watches.restores.map_changed_to(changes::of_restore, |restore| {
+            let name = restore.0.as_ref().ok()?.spec.cluster_ref.name.clone();
+            Some(ObjectRef::new(&name).within(&restore.namespace()?))
+        }))
         .reconcile_on(watches.pools.map_to(|pool| {
             let name = pool.0.as_ref().ok()?.spec.cluster_ref.name.clone();
             Some(ObjectRef::new(&name).within(&pool.namespace()?))

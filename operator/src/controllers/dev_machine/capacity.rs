@@ -5,7 +5,7 @@ use seedbed_planner::Observed;
 use seedbed_planner::capacity::{self, Claim};
 
 use super::scope::MachineScope;
-use crate::hosts::capacity::{claim, host_capacity};
+use crate::hosts::capacity::{claim, held, host_capacity, snapshot_claim};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::resources::machine;
@@ -23,22 +23,27 @@ pub async fn check(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Re
         .partition(machine::is_allocated);
     waiting.retain(|other| comes_first(other, &scope.machine));
     waiting.sort_by_key(|m| (m.spec.role == MachineRole::Worker, creation_order(m)));
+    let mut taken = claims(&allocated, ctx);
+    taken.push(snapshot_claim(ctx.caches.snapshot_bytes(&scope.machine.spec.host_ref.name)));
     Observed::Known(capacity::check_fit(
         &metadata::name(&scope.host),
         &host_capacity(&host_info, &scope.host.spec),
-        &claims(&allocated),
-        &claims(&waiting),
+        &taken,
+        &claims(&waiting, ctx),
         claim(&scope.machine, &machine::desired_size(&scope.machine)),
     ))
 }
 
-fn claims(machines: &[DevMachine]) -> Vec<Claim<'_>> {
-    machines.iter().map(|m| claim(m, &machine::current_size(m))).collect()
+fn claims<'a>(machines: &'a [DevMachine], ctx: &ControllerContext) -> Vec<Claim<'a>> {
+    machines.iter().map(|m| held(claim(m, &machine::current_size(m)), ctx.caches.holds_memory(m))).collect()
 }
 
 /// Returns true if `own` has to leave room for `other`. Control planes come before workers, which are useless without them.
 fn comes_first(other: &DevMachine, own: &DevMachine) -> bool {
-    if other.metadata.deletion_timestamp.is_some() || machine::is_paused(other) {
+    if other.metadata.deletion_timestamp.is_some()
+        || machine::is_paused(other)
+        || machine::is_hibernated(other)
+    {
         return false;
     }
     let is_older = creation_order(other) < creation_order(own);

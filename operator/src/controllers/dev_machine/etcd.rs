@@ -76,9 +76,9 @@ pub async fn leave(
 /// node whose name kubeadm would refuse.
 pub async fn prepare_join(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
     if let Some(child) = &scope.child
-        && let Some(node) = child.get_node(&scope.name()).await?
+        && let Some(node) = child.get_node(scope.node_name()).await?
     {
-        child.delete_node(&scope.name(), &metadata::uid(&node)).await?;
+        child.delete_node(scope.node_name(), &metadata::uid(&node)).await?;
     }
     remove(scope, None, ctx).await
 }

@@ -1,6 +1,8 @@
 //! Executes one effect on a machine. Every effect is idempotent.
 
+use seedbed_crds::ClusterSnapshot;
 use seedbed_crds::{BootstrapPhase, BootstrapStatus, DevMachineStatus, MachineRole};
+use seedbed_guest_agent::GuestCommand;
 use seedbed_hypervisor::digest::hex;
 use seedbed_hypervisor::{HypervisorError, VolumeFormat};
 use seedbed_planner::machine::Effect;
@@ -12,6 +14,7 @@ use super::observe::StatusDetails;
 use super::scope::MachineScope;
 use super::specs::{allocated, config, domain_spec, extra_volume, nic, root_volume};
 use super::{etcd, join, resize};
+use crate::cache::live;
 use crate::child::drain;
 use crate::cluster_state::{allocations, node_cidrs};
 use crate::error::{ReconcileError, StepKind};
@@ -24,6 +27,8 @@ use crate::resources::machine;
 
 /// Timeout for the upload of a cloud-init volume.
 const CIDATA_UPLOAD_TIMEOUT: std::time::Duration = std::time::Duration::from_mins(2);
+
+const FLUSH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// Changes of the status that an effect causes.
 #[derive(Debug, Default)]
@@ -60,10 +65,14 @@ pub async fn execute(
             let reservation = allocations::reservation(&scope.name(), allocated(scope)?);
             host.reserve_address(&network, owner, &reservation).await?;
         }
-        Effect::CreateRootVolume => host.create_volume(&root_volume(scope, root)?).await?,
+        Effect::CreateRootVolume => {
+            check_source(scope, ctx).await?;
+            host.create_volume(&root_volume(scope, root)?).await?;
+        }
         Effect::CreateExtraVolumes => {
-            for (disk, name) in scope.extra_disks() {
-                host.create_volume(&extra_volume(disk, name)).await?;
+            check_source(scope, ctx).await?;
+            for ((disk, name), position) in scope.extra_disks().into_iter().zip(1..) {
+                host.create_volume(&extra_volume(disk, name, scope.source_volume(position))).await?;
             }
         }
         Effect::CreateCidata => {
@@ -90,7 +99,7 @@ pub async fn execute(
             host.set_link(&domain, owner, &nic(scope)?, effect == Effect::Connect).await?;
         }
         Effect::PersistAttempt(attempt) => {
-            if !scope.joins() {
+            if !scope.joins() || machine::is_resuming(&scope.machine) {
                 // Another API server used this address before.
                 ctx.child_clients.reset(&scope.cluster);
             }
@@ -133,7 +142,7 @@ pub async fn execute(
         }
         Effect::ApplyNodeSettings => {
             if let Some(child) = &scope.child {
-                child.apply_node_settings(&scope.name(), &scope.node_settings()).await?;
+                child.apply_node_settings(scope.node_name(), &scope.node_settings()).await?;
             }
         }
         Effect::ApproveServingCertificate => {
@@ -143,7 +152,7 @@ pub async fn execute(
         }
         Effect::CordonForResize => {
             if let Some(child) = &scope.child {
-                child.cordon_for(&scope.name(), resize::OPERATION).await?;
+                child.cordon_for(scope.node_name(), resize::OPERATION).await?;
             }
             outcome.drain_started = true;
         }
@@ -153,18 +162,18 @@ pub async fn execute(
         }
         Effect::UncordonAfterResize => {
             if let Some(child) = &scope.child {
-                child.uncordon_for(&scope.name(), resize::OPERATION).await?;
+                child.uncordon_for(scope.node_name(), resize::OPERATION).await?;
             }
         }
         Effect::Cordon => {
             if let Some(child) = &scope.child {
-                child.cordon(&scope.name()).await?;
+                child.cordon(scope.node_name()).await?;
             }
             outcome.drain_started = true;
         }
         Effect::Evict => {
             if let Some(child) = &scope.child {
-                let blocked = drain::evict_pods(child.as_ref(), &scope.name(), ctx.clock.now()).await?;
+                let blocked = drain::evict_pods(child.as_ref(), scope.node_name(), ctx.clock.now()).await?;
                 outcome.blocked = blocked.zip(scope.drain_period()).map(|(blocked, (start, end))| {
                     format!("{blocked}; the drain started at {start} and ends at {end} at the latest")
                 });
@@ -173,10 +182,16 @@ pub async fn execute(
         Effect::RemoveEtcdMember => etcd::leave(scope, details.node.as_ref(), ctx).await?,
         Effect::DeleteNode => {
             if let (Some(child), Some(node)) = (&scope.child, &details.node) {
-                child.delete_node(&scope.name(), node.metadata.uid.as_deref().unwrap_or_default()).await?;
+                child
+                    .delete_node(scope.node_name(), node.metadata.uid.as_deref().unwrap_or_default())
+                    .await?;
             }
         }
         Effect::PowerOff => host.destroy_domain(&domain, owner).await?,
+        Effect::FlushAndPowerOff => {
+            flush(scope).await;
+            host.destroy_domain(&domain, owner).await?;
+        }
         Effect::UndefineDomain => host.undefine_domain(&domain, owner).await?,
         Effect::DeleteVolumes => {
             let extra = scope.extra_disks().into_iter().map(|(_, volume)| volume);
@@ -200,6 +215,33 @@ pub async fn execute(
         }
     }
     Ok(outcome)
+}
+
+/// Fails unless the machine's snapshot is in its own namespace. A UID alone could name the disks of anybody.
+async fn check_source(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
+    let Some(source) = &scope.machine.spec.source else { return Ok(()) };
+    let name = &source.snapshot_ref.name;
+    let found = live::metadata::<ClusterSnapshot>(&ctx.client, &scope.owner.namespace, name).await?;
+    if found.and_then(|found| found.uid).as_ref() == Some(&source.snapshot_uid) {
+        return Ok(());
+    }
+    let message =
+        format!("ClusterSnapshot {name} with the machine's disks no longer exists: delete the DevMachine");
+    Err(ReconcileError::step(StepKind::Snapshot, message))
+}
+
+/// Lets the guest write its caches to its disks. One that does not answer loses them, as in a power cut.
+async fn flush(scope: &MachineScope) {
+    let sync = GuestCommand {
+        description: "sync".to_owned(),
+        path: "/usr/bin/sync".to_owned(),
+        arguments: Vec::new(),
+        input: Vec::new(),
+        timeout: FLUSH_TIMEOUT,
+    };
+    if let Err(error) = scope.guest.exec(&sync).await {
+        tracing::debug!(%error, "failed to flush the guest's caches");
+    }
 }
 
 /// Asks the guest to shut down. A guest that the host cannot ask loses its power later.
@@ -228,16 +270,25 @@ async fn allocate(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), R
         return Err(ReconcileError::Conflict { object: format!("allocations of {}", describe(cluster)) });
     }
     let (name, uid) = (scope.name(), metadata::uid(&scope.machine));
-    let extended = stored
-        .allocations
-        .allocate(&metadata::uid(&scope.cluster), &name, &uid, &scope.config.pod_cidr)
-        .map_err(|e| ReconcileError::step(StepKind::AddressesExhausted, e))?;
+    let extended = match &scope.machine.spec.source {
+        Some(source) => {
+            stored.allocations.allocate_at(&scope.owner.cluster_uid, &name, &uid, source.address_index)
+        }
+        None => stored.allocations.allocate(&scope.owner.cluster_uid, &name, &uid, &scope.config.pod_cidr),
+    };
+    let extended = extended.map_err(|e| ReconcileError::step(StepKind::AddressesExhausted, e))?;
     ctx.cluster_state.write_allocations(&scope.cluster, stored, &extended).await
 }
 
 /// Starts the kubeadm job in the guest. A machine that joins a cluster gets its join token before. The status already
 /// contains the attempt.
 async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
+    let attempt = machine::bootstrap(&scope.machine).map_or(1, |bootstrap| bootstrap.attempt);
+    if let Some(source) = scope.machine.spec.source.as_ref().filter(|_| machine::is_resuming(&scope.machine))
+    {
+        scope.guest.start(&guest_jobs::job(scope.token(attempt), config(scope)?.resume(source))).await?;
+        return Ok(());
+    }
     let keys = ctx.cluster_state.reload_pki(&scope.cluster).await?.ok_or_else(|| join::no_keys(scope))?;
     let token = join::derive_join_token(scope, &keys)?;
     let config = config(scope)?;
@@ -258,7 +309,6 @@ async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), 
         }
     }
     .map_err(|e| ReconcileError::step(StepKind::Render, e))?;
-    let attempt = machine::bootstrap(&scope.machine).map_or(1, |bootstrap| bootstrap.attempt);
     let job = guest_jobs::job(scope.token(attempt), files);
     scope.guest.start(&job).await?;
     Ok(())

@@ -14,7 +14,7 @@ use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::render::TOKEN_TTL_SECONDS;
-use crate::resources::machine::{bootstrap, control_planes};
+use crate::resources::machine::{bootstrap, control_planes, is_resuming, provider_id};
 
 /// Timeout for a kubelet to register its node after kubeadm succeeded.
 const NODE_REGISTRATION_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
@@ -61,7 +61,7 @@ pub async fn ensure_join_token(
 /// kubelet would take over that node, with its provider ID, pod CIDR and cordon.
 pub async fn delete_node_of_predecessor(scope: &MachineScope) -> Result<(), ReconcileError> {
     let child = scope.child.as_ref().ok_or_else(no_address)?;
-    let (name, host) = (scope.name(), &scope.machine.spec.host_ref.name);
+    let (name, host) = (scope.node_name().to_owned(), &scope.machine.spec.host_ref.name);
     let node = match child.cached_node(&name) {
         Observed::Known(node) => node,
         Observed::Unknown(_) => child.get_node(&name).await?,
@@ -69,7 +69,7 @@ pub async fn delete_node_of_predecessor(scope: &MachineScope) -> Result<(), Reco
     if let Some(node) = node
         && let Some(id) = node.spec.as_ref().and_then(|spec| spec.provider_id.as_deref())
         && names::is_on_host(id, host)
-        && scope.allocation().is_some_and(|own| id != names::provider_id(host, &own.domain_uuid))
+        && scope.allocation().is_some_and(|own| id != provider_id(&scope.machine, own))
     {
         child.delete_node(&name, &metadata::uid(&node)).await?;
     }
@@ -110,7 +110,7 @@ fn recreated_control_plane(scope: &MachineScope, ctx: &ControllerContext) -> Opt
 
 /// Returns the bootstrap of the control plane that a worker joins; none before it starts.
 pub fn control_plane_bootstrap(scope: &MachineScope, ctx: &ControllerContext) -> Option<BootstrapStatus> {
-    if scope.machine.spec.role != MachineRole::Worker {
+    if scope.machine.spec.role != MachineRole::Worker || is_resuming(&scope.machine) {
         return None;
     }
     let machines = ctx.caches.machines_of_cluster(&scope.cluster);

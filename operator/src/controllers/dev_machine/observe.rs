@@ -2,9 +2,10 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Node;
-use seedbed_crds::{BootstrapPhase, CniType, DevMachine, MachineRole, TimingProfile};
+use seedbed_crds::{BootstrapPhase, CniType, DevMachine, MachineRole, RestoreStage, TimingProfile};
 use seedbed_hypervisor::{DomainInfo, Owner, PowerState};
 use seedbed_planner::etcd::Membership;
+use seedbed_planner::hibernation::Rest;
 use seedbed_planner::machine::{
     BootstrapAttempt, ControlPlane, Domain, Drain, Job, JoinAfter, MachineDeletion, MachineObservation,
     Network, Node as NodeView, Outage, Power, Restart, Shutdown,
@@ -93,7 +94,7 @@ fn cached_node(scope: &MachineScope, details: &mut StatusDetails) -> Observed<Op
     let Some(child) = &scope.child else {
         return Observed::unknown(scope.child_error.clone());
     };
-    node_view(scope, child.cached_node(&scope.name()), details)
+    node_view(scope, child.cached_node(scope.node_name()), details)
 }
 
 /// Reads the node from the cluster: one that registered after the last watch event would outlive its machine.
@@ -101,7 +102,7 @@ async fn live_node(scope: &MachineScope, details: &mut StatusDetails) -> Observe
     let Some(child) = &scope.child else {
         return Observed::unknown(scope.child_error.clone());
     };
-    let found = Observed::from(child.get_node(&scope.name()).await);
+    let found = Observed::from(child.get_node(scope.node_name()).await);
     node_view(scope, found, details)
 }
 
@@ -122,7 +123,7 @@ async fn current_node(
     else {
         return cached;
     };
-    let live = child.get_node(&scope.name()).await.ok().flatten().filter(nodes::is_ready);
+    let live = child.get_node(scope.node_name()).await.ok().flatten().filter(nodes::is_ready);
     details.node_is_current =
         live.as_ref().and_then(nodes::last_heartbeat).is_some_and(|at| at >= restarted.0);
     let message = "the kubelet has not reported since the machine was started".to_owned();
@@ -181,7 +182,10 @@ pub async fn observe(
     let mut observed = MachineObservation {
         role: scope.machine.spec.role,
         paused: scope.cluster.spec.paused,
+        rest: scope.rest(),
         fenced: scope.is_fenced(),
+        replaced: scope.restore.is_some(),
+        resumes: machine::is_resuming(&scope.machine),
         desired_power: scope.machine.spec.power_state,
         desired_connection: scope.machine.spec.network,
         restart: requested_restart(&scope.machine),
@@ -217,6 +221,10 @@ pub async fn observe(
         node: Observed::NOT_READ,
         serving_request: false,
     };
+    let is_off = details.domain.as_ref().is_none_or(|domain| domain.power == PowerState::Off);
+    if observed.replaced || observed.rest.is_some_and(|rest| rest == Rest::ShutDown || is_off) {
+        return (observed, details);
+    }
     if let Some(domain) = &details.domain {
         observed.resize = resize::observe(scope, domain, now, ctx).await;
     }
@@ -274,6 +282,7 @@ async fn observe_provisioning(
     observed.cidata_volume =
         Observed::from(scope.hypervisor.volume(&cidata).await).map(|v| v.is_some_and(|v| v.complete));
     observed.release = match &scope.release {
+        _ if !scope.needs_release() => Observed::Known(Ok(())),
         None => Observed::Known(Err(scope.missing_release())),
         Some(release) => releases::check_guest_image(release, &scope.host, scope.hypervisor.as_ref()).await,
     };
@@ -325,7 +334,7 @@ async fn observe_running(
                     Err(error) => Observed::unknown(error.to_string()),
                 },
             };
-            if observed.joins {
+            if observed.joins && !observed.resumes {
                 if observed.agent == Observed::Known(true) {
                     let has_failed_attempt = observed.attempt.is_some();
                     observed.replacement_version =
@@ -346,7 +355,7 @@ async fn observe_running(
 /// Returns none after an error too: the next reconcile asks again, and nothing else depends on the answer.
 async fn serving_request(scope: &MachineScope) -> Option<ServingRequest> {
     let child = scope.child.as_ref().filter(|_| scope.requests_serving_certificate())?;
-    let found = child.serving_request(&scope.name(), scope.allocation()?.ip).await;
+    let found = child.serving_request(scope.node_name(), scope.allocation()?.ip).await;
     found.inspect_err(|error| tracing::warn!(%error, "failed to read the kubelet's requests")).ok()?
 }
 
@@ -357,7 +366,7 @@ fn control_plane(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Cont
     let (Some(machine), Some(child)) = (machine, &scope.child) else {
         return Observed::Known(ControlPlane::Starting);
     };
-    child.cached_node(&metadata::name(machine)).map(|node| {
+    child.cached_node(machine.node_name()).map(|node| {
         if node.as_ref().is_some_and(nodes::is_ready) {
             ControlPlane::Ready
         } else {
@@ -470,6 +479,11 @@ pub async fn observe_deletion(
     let cluster_deleting = scope.cluster.metadata.deletion_timestamp.is_some();
     let retain =
         cluster_deleting && scope.cluster.spec.deletion_policy == seedbed_crds::DeletionPolicy::Retain;
+    let awaits_snapshot = !cluster_deleting
+        && scope
+            .restore
+            .is_some_and(|stage| !matches!(stage, RestoreStage::Replacing | RestoreStage::Starting));
+    let cluster_deleting = cluster_deleting || scope.restore.is_some();
     let initialized = cluster::is_initialized(&scope.cluster, scope.allocations());
     // A worker may become a node before the cluster's status reports an initialized control plane.
     let has_started_bootstrap = scope.machine.status.as_ref().is_some_and(|s| s.bootstrap.is_some());
@@ -483,7 +497,7 @@ pub async fn observe_deletion(
         let node = live_node(scope, &mut details).await;
         let drain = match (&node, &scope.child) {
             (Observed::Known(Some(_)), Some(child)) => {
-                Observed::from(child.evictable_pods(&scope.name()).await)
+                Observed::from(child.evictable_pods(scope.node_name()).await)
                     .map(|pods| Drain { remaining: pods.len(), blocked: None })
             }
             _ => Observed::Known(Drain { remaining: 0, blocked: None }),
@@ -501,7 +515,10 @@ pub async fn observe_deletion(
     };
     details.lost = is_lost && machine::is_bootstrapped(&scope.machine) && !cluster_deleting;
     let drain_overdue = scope.drain_period().is_some_and(|(_, end)| now >= end);
-    let has_outage = is_lost || scope.is_fenced() || Outage::of(&scope.machine.spec).is_some();
+    // A deletion starts no machine of a cluster that hibernates.
+    let rests = scope.rest().is_some()
+        && details.domain.as_ref().is_some_and(|domain| domain.power == PowerState::Off);
+    let has_outage = is_lost || rests || scope.is_fenced() || Outage::of(&scope.machine.spec).is_some();
     let etcd = if initialized
         && !(cluster_deleting || has_outage || drain_overdue)
         && may_join_etcd(scope, &details).await
@@ -515,6 +532,7 @@ pub async fn observe_deletion(
         cluster_deleting,
         retain,
         fenced: scope.is_fenced(),
+        awaits_snapshot,
         has_outage,
         node,
         node_blocked,

@@ -41,9 +41,9 @@ pub async fn observe(
     };
     Some(match &scope.child {
         _ if now >= end => Resize::Overdue,
-        Some(child) => {
-            Resize::Draining(Observed::from(child.evictable_pods(&scope.name()).await).map(|pods| pods.len()))
-        }
+        Some(child) => Resize::Draining(
+            Observed::from(child.evictable_pods(scope.node_name()).await).map(|pods| pods.len()),
+        ),
         None => Resize::Draining(Observed::unknown(scope.child_error.clone())),
     })
 }

@@ -6,11 +6,13 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use seedbed_crds::{
     DevCluster, DevMachine, ExtraDisk, HypervisorHost, KubernetesRelease, MachineRole, NodeFile, NodePool,
+    RestoreStage,
 };
 use seedbed_guest_agent::Guest;
 use seedbed_hypervisor::{Hypervisor, Owner};
 use seedbed_kubeadm::config;
 use seedbed_planner::allocation::{Allocations, MachineAllocation};
+use seedbed_planner::hibernation::{self, Rest};
 use seedbed_planner::names;
 
 use crate::capabilities;
@@ -21,9 +23,9 @@ use crate::hosts::guest::guest_of;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::render::ClusterConfig;
-use crate::resources::cluster::is_initialized;
+use crate::resources::cluster::{hibernation_stage, is_initialized};
 use crate::resources::machine::check_format;
-use crate::resources::timing_profile;
+use crate::resources::{restore, timing_profile};
 
 /// A machine with the objects that it references.
 pub struct MachineScope {
@@ -45,13 +47,35 @@ pub struct MachineScope {
     /// Why there is no client.
     pub child_error: String,
     pub guest: Guest,
+    /// The stage of the restore that replaces the machine.
+    pub restore: Option<RestoreStage>,
     /// The owner that the domain's metadata has to name.
     pub owner: Owner,
 }
 
 impl MachineScope {
+    /// Returns what the hibernation of its cluster asks of the machine.
+    pub fn rest(&self) -> Option<Rest> {
+        hibernation::rest(hibernation_stage(&self.cluster), self.machine.spec.role)
+    }
+
     pub fn name(&self) -> String {
         metadata::name(&self.machine)
+    }
+
+    pub fn node_name(&self) -> &str {
+        self.machine.node_name()
+    }
+
+    /// Returns the volume of a snapshot with which its disk at this position starts.
+    pub fn source_volume(&self, position: usize) -> Option<String> {
+        let source = self.machine.spec.source.as_ref()?;
+        Some(names::snapshot_volume(&source.snapshot_uid, &source.machine_uid, position))
+    }
+
+    /// Returns true unless all that it boots is on the disks of a snapshot.
+    pub fn needs_release(&self) -> bool {
+        self.machine.spec.source.is_none() || !capabilities::of(&self.host.spec).shares_kernel
     }
 
     pub fn domain_name(&self) -> String {
@@ -202,7 +226,9 @@ pub async fn load(
         Some(release) => ctx.caches.release(&release.name).filter(|r| r.spec.version == *version),
         None => ctx.caches.release_for(&cluster, version),
     };
+    let restore = ctx.caches.active_restore(&cluster).filter(|found| !restore::has_created(found, &machine));
     Ok(Some(MachineScope {
+        restore: restore.as_ref().and_then(restore::stage),
         machine,
         cluster,
         pool,

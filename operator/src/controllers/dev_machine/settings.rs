@@ -70,7 +70,11 @@ pub async fn reconcile(
     ctx: &ControllerContext,
 ) -> Result<Next, ReconcileError> {
     // Without its pool, a worker's own files are unknown.
-    if scope.cluster.spec.paused || scope.machine.spec.role == MachineRole::Worker && scope.pool.is_none() {
+    if scope.cluster.spec.paused
+        || scope.rest().is_some()
+        || scope.restore.is_some()
+        || scope.machine.spec.role == MachineRole::Worker && scope.pool.is_none()
+    {
         return Ok(Next::After(Duration::MAX));
     }
     let mut interval = Duration::MAX;

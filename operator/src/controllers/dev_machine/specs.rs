@@ -28,8 +28,10 @@ pub fn config(scope: &MachineScope) -> Result<MachineConfig<'_>, ReconcileError>
         cluster: &scope.config,
         object: &scope.cluster,
         pool: scope.pool.as_ref(),
-        name: scope.machine.metadata.name.as_deref().unwrap_or_default(),
-        host: &scope.machine.spec.host_ref.name,
+        name: scope.node_name(),
+        role: scope.machine.spec.role,
+        provider_id: machine::provider_id(&scope.machine, allocation),
+        source: scope.machine.spec.source.as_ref(),
         allocation,
         node_cidr,
     })
@@ -40,13 +42,16 @@ pub fn root_volume(scope: &MachineScope, name: String) -> Result<VolumeSpec, Rec
         name,
         capacity_bytes: volume_size(&scope.machine.spec.machine.disk),
         format: capabilities::of(&scope.host.spec).root_format,
-        backing: Some(releases::disk_volume(release(scope)?)),
+        backing: Some(match scope.source_volume(0) {
+            Some(volume) => volume,
+            None => releases::disk_volume(release(scope)?),
+        }),
     })
 }
 
-/// Returns an empty volume for the disk. Containers support only raw files.
-pub fn extra_volume(disk: &ExtraDisk, name: String) -> VolumeSpec {
-    VolumeSpec { name, capacity_bytes: volume_size(&disk.size), format: VolumeFormat::Raw, backing: None }
+/// Returns a volume for the disk, which is empty without a `backing` one. Containers support only raw files.
+pub fn extra_volume(disk: &ExtraDisk, name: String, backing: Option<String>) -> VolumeSpec {
+    VolumeSpec { name, capacity_bytes: volume_size(&disk.size), format: VolumeFormat::Raw, backing }
 }
 
 /// Rounds the size up. libvirt rounds sizes up to KiB, and a volume of another size than requested is a conflict.
@@ -69,12 +74,13 @@ pub fn domain_spec(scope: &MachineScope, seed_uid: &str) -> Result<DomainSpec, R
         read_only: false,
         serial: Some(disk.name.clone()),
     });
-    let boot = match releases::boot_volumes(release(scope)?) {
-        Some((kernel, initrd, arguments)) => {
-            Boot::Direct { kernel, initrd, arguments: arguments + capabilities.kernel_arguments }
-        }
-        None => Boot::Disk,
-    };
+    let boot =
+        match scope.needs_release().then(|| release(scope)).transpose()?.and_then(releases::boot_volumes) {
+            Some((kernel, initrd, arguments)) => {
+                Boot::Direct { kernel, initrd, arguments: arguments + capabilities.kernel_arguments }
+            }
+            None => Boot::Disk,
+        };
     Ok(DomainSpec {
         name: scope.domain_name(),
         uuid: allocated(scope)?.domain_uuid,

@@ -11,8 +11,8 @@ use seedbed_crds::{
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
 use seedbed_planner::decision::Wait;
 use seedbed_planner::effect::Effect as _;
-use seedbed_planner::machine::{Decision, Effect, Outage};
-use seedbed_planner::names;
+use seedbed_planner::hibernation::Rest;
+use seedbed_planner::machine::{Decision, Effect, Outage, RESUMING};
 
 use super::execute::Outcome;
 use super::observe::{self, StatusDetails};
@@ -38,6 +38,11 @@ pub fn build(
         (Decision::Run(effect), Some(blocked)) => {
             ReadySummary::Progressing(Reason::DrainBlocked, format!("{}: {blocked}", effect.describe()))
         }
+        (Decision::Run(Effect::PersistAttempt(_) | Effect::StartJob | Effect::RecordSuccess), _)
+            if machine::is_resuming(&scope.machine) =>
+        {
+            ReadySummary::Progressing(Reason::Bootstrapping, RESUMING.to_owned())
+        }
         // A rotation of the certificate is routine.
         (Decision::Run(Effect::ApproveServingCertificate), _) if machine::is_ready(&scope.machine) => {
             ReadySummary::Ready
@@ -59,7 +64,9 @@ pub fn build(
         .or_else(|| outcome.shutdown_started.then_some(Time(now)))
         .filter(|_| is_stopping(scope, details));
     let restarted_at = match decision {
-        Decision::Run(Effect::StartDomain) if old.node.is_some() => Some(Time(now)),
+        Decision::Run(Effect::StartDomain) if old.node.is_some() || scope.machine.spec.source.is_some() => {
+            Some(Time(now))
+        }
         _ => old.restarted_at.clone().filter(|_| !details.node_is_current),
     };
     let drain_started_at = old
@@ -82,7 +89,7 @@ pub fn build(
         domain_name: Some(scope.domain_name()),
         provider_id: scope
             .allocation()
-            .map(|a| names::provider_id(&scope.machine.spec.host_ref.name, &a.domain_uuid))
+            .map(|allocation| machine::provider_id(&scope.machine, allocation))
             .or(old.provider_id.filter(|_| !is_deleting)),
         bootstrap,
         node: details.node.as_ref().map(node_info).or(old.node.filter(|_| !is_joining)),
@@ -107,7 +114,8 @@ pub fn build_outdated(machine: &DevMachine, error: &ReconcileError, now: Timesta
 /// Returns true if the guest is running and has to stop.
 fn is_stopping(scope: &MachineScope, details: &StatusDetails) -> bool {
     let is_on = ![PowerState::Off, PowerState::Crashed].contains(&power(details));
-    let stops = scope.machine.spec.power_state == DesiredPowerState::Halted;
+    let stops =
+        scope.machine.spec.power_state == DesiredPowerState::Halted || scope.rest() == Some(Rest::ShutDown);
     is_on && (stops || details.resizing || observe::requested_restart(&scope.machine).is_some())
 }
 
@@ -169,7 +177,7 @@ fn stage(effect: Effect) -> (Reason, &'static str) {
         Effect::Connect => (Reason::NodeNotReady, "connecting the machine to its network"),
         Effect::Disconnect => (Reason::Isolated, "disconnecting the machine from its network"),
         Effect::SuspendDomain => (Reason::Suspended, "suspending the machine"),
-        Effect::ShutDown | Effect::PowerOff | Effect::CompleteRestart => {
+        Effect::ShutDown | Effect::PowerOff | Effect::FlushAndPowerOff | Effect::CompleteRestart => {
             (Reason::ShuttingDown, "the guest is shutting down")
         }
         _ => (Reason::Provisioning, "creating the machine"),
@@ -189,6 +197,7 @@ fn phase(summary: &ReadySummary, is_deleting: bool) -> &'static str {
             Reason::ShuttingDown => "Stopping",
             Reason::MachineLost => "Lost",
             Reason::RecoveringEtcd => "Fenced",
+            Reason::Restoring => "Restoring",
             Reason::Isolated => "Isolated",
             Reason::Suspended => "Suspended",
             Reason::WaitingForControlPlane => "Waiting",
@@ -344,7 +353,7 @@ fn addresses(scope: &MachineScope) -> Vec<MachineAddress> {
     vec![
         address(MachineAddressType::InternalIP, allocation.ip.to_string()),
         address(MachineAddressType::InternalDNS, format!("{name}.{}", scope.config.dns_zone())),
-        address(MachineAddressType::Hostname, name),
+        address(MachineAddressType::Hostname, scope.node_name().to_owned()),
     ]
 }
 
@@ -389,6 +398,7 @@ mod tests {
         let hypervisor: Arc<dyn Hypervisor> = Arc::new(Unavailable::new("the test has no host"));
         let (_, owner, guest) = guest_of(&machine, &cluster, hypervisor.clone(), &virtual_clock());
         let scope = MachineScope {
+            restore: None,
             config: ClusterConfig::new(&cluster, TimingProfile::Standard, &host.spec).unwrap(),
             machine,
             cluster,

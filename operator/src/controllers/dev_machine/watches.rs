@@ -25,7 +25,7 @@ pub fn controller(
     watches: &SharedWatches,
 ) -> Controller<DeserializeGuard<DevMachine>> {
     let (on_cluster, on_pool, on_child, on_host) = (ctx.clone(), ctx.clone(), ctx.clone(), ctx.clone());
-    let (on_host_deletion, on_images) = (ctx.clone(), ctx.clone());
+    let (on_host_deletion, on_images, on_restore) = (ctx.clone(), ctx.clone(), ctx.clone());
     watches
         .machines
         .controller()
@@ -33,6 +33,13 @@ pub fn controller(
             let caches = &on_cluster.caches;
             let machines = cluster.0.as_ref().map(|c| caches.machines_of_cluster(c)).unwrap_or_default();
             machines.iter().map(object_ref).collect::<Vec<_>>()
+        }))
+        .reconcile_on(watches.restores.map_changed_to(changes::of_restore, move |restore| {
+            let key = restore
+                .0
+                .as_ref()
+                .map(|found| cluster_key(&metadata::namespace(found), &found.spec.cluster_ref.name));
+            key.map(|key| on_restore.caches.machine_index.object_refs(&key)).unwrap_or_default()
         }))
         .reconcile_on(watches.pools.map_to(move |pool| {
             let key = pool_key(&metadata::namespace(pool), &pool.name_any());

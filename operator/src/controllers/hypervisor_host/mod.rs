@@ -2,6 +2,7 @@
 //! and volumes.
 
 mod inventory_tracker;
+mod node_route;
 mod orphans;
 mod status;
 
@@ -83,10 +84,14 @@ impl Reconciler {
             return Ok(Action::await_change());
         }
         let owners = match &observed {
-            Ok((_, inventory)) => orphans::live_owner_uids(inventory, ctx).await?,
+            Ok((_, inventory)) => orphans::live_owner_uids(&host.name_any(), inventory, ctx).await?,
             Err(_) => BTreeSet::new(),
         };
-        let status = status::build(&host, &observed, &owners, ctx, now);
+        let nodes = match &observed {
+            Ok((_, inventory)) => node_route::observe(&host, inventory, ctx).await,
+            Err(_) => None,
+        };
+        let status = status::build(&host, &observed, &owners, nodes, ctx, now);
         if let Ok((host_info, inventory)) = &observed {
             for owner in self.inventories.changed_owners(&host.name_any(), inventory) {
                 ctx.host_changes.send(owner);

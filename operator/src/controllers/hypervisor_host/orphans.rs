@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Api;
+use kube::api::{ListParams, PartialObjectMeta};
 use seedbed_crds::{DevCluster, DevMachine, HypervisorHost, HypervisorHostSpec, OrphanedResource};
 use seedbed_hypervisor::{DomainInfo, Hypervisor, Inventory, Owner, PowerState};
 use seedbed_planner::effect::HostEffect;
@@ -12,6 +13,7 @@ use seedbed_planner::names;
 
 use crate::capabilities;
 use crate::error::ReconcileError;
+use crate::kube_ext::list;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::runtime::effect;
@@ -64,25 +66,26 @@ fn is_pool_shared(inventory: &Inventory, seed_uid: &str) -> bool {
 /// Returns the UIDs of all existing owners. If the caches lack one, it lists the objects from the API server.
 /// Otherwise, a new machine would be reported as orphaned.
 pub async fn live_owner_uids(
+    host: &str,
     inventory: &Inventory,
     ctx: &ControllerContext,
 ) -> Result<BTreeSet<String>, ReconcileError> {
-    let known = cached_owner_uids(inventory, ctx);
+    let mut known = cached_owner_uids(inventory, ctx);
+    // A new machine has volumes before it has a domain.
+    known.extend(ctx.caches.machines_on_host(host).map(|machine| metadata::uid(&machine)));
     if created_resources(inventory, &ctx.seed_uid).iter().all(|resource| known.contains(resource.owner_uid)) {
         return Ok(known);
     }
-    let client = &ctx.client;
-    let params = kube::api::ListParams::default();
-    let clusters = Api::<DevCluster>::all(client.clone())
-        .list_metadata(&params)
+    let mut uids = BTreeSet::new();
+    let clusters = Api::<PartialObjectMeta<DevCluster>>::all(ctx.client.clone());
+    list::for_each(&clusters, ListParams::default(), |found| uids.extend(found.metadata.uid))
         .await
         .map_err(|e| ReconcileError::api("DevClusters: list", e))?;
-    let machines = Api::<DevMachine>::all(client.clone())
-        .list_metadata(&params)
+    let machines = Api::<PartialObjectMeta<DevMachine>>::all(ctx.client.clone());
+    list::for_each(&machines, ListParams::default(), |found| uids.extend(found.metadata.uid))
         .await
         .map_err(|e| ReconcileError::api("DevMachines: list", e))?;
-    let uids = clusters.iter().map(metadata::uid).chain(machines.iter().map(metadata::uid));
-    Ok(uids.collect())
+    Ok(uids)
 }
 
 /// Returns the UIDs of the owners that are in the caches.

@@ -18,10 +18,11 @@ pub fn build(
     host: &HypervisorHost,
     observed: &Result<(HostInfo, Inventory), HypervisorError>,
     owners: &BTreeSet<String>,
+    nodes: Option<ConditionUpdate>,
     ctx: &ControllerContext,
     now: Timestamp,
 ) -> HypervisorHostStatus {
-    let base = with_conditions(host, observed.as_ref().err(), now);
+    let base = with_conditions(host, observed.as_ref().err(), nodes, now);
     let Ok((host_info, inventory)) = observed else {
         return base;
     };
@@ -29,6 +30,7 @@ pub fn build(
     let count = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
     HypervisorHostStatus {
         hypervisor_version: Some(format!("{}, {}", host_info.hypervisor_version, host_info.manager_version)),
+        disk_copies: Some(host_info.disk_copies.to_string()),
         resources: Some(resources(host, host_info, ctx)),
         machines: Some(count(count_managed_domains(inventory, owners))),
         orphan_count: Some(count(orphans.len())),
@@ -41,6 +43,7 @@ pub fn build(
 fn with_conditions(
     host: &HypervisorHost,
     error: Option<&HypervisorError>,
+    nodes: Option<ConditionUpdate>,
     now: Timestamp,
 ) -> HypervisorHostStatus {
     let old = host.status.clone().unwrap_or_default();
@@ -54,6 +57,7 @@ fn with_conditions(
     };
     let mut updates = summary.conditions();
     updates.push(reachable);
+    updates.extend(nodes);
     HypervisorHostStatus {
         observed_generation: generation,
         conditions: conditions::merge_conditions(&old.conditions, updates, generation, now),
@@ -93,7 +97,10 @@ fn unreachable(host: &HypervisorHost, error: &HypervisorError) -> (ReadySummary,
 /// Returns the memory in bytes that is neither reserved nor allocated to machines. What guests use at the
 /// moment changes all the time and does not count.
 pub fn free_memory(host: &HypervisorHost, host_info: &HostInfo, ctx: &ControllerContext) -> u64 {
-    let machines = ctx.caches.machines_on_host(&host.name_any()).filter(machine::is_allocated);
+    let machines = ctx
+        .caches
+        .machines_on_host(&host.name_any())
+        .filter(|m| machine::is_allocated(m) && ctx.caches.holds_memory(m));
     let allocated: u64 = machines.map(|m| machine::current_size(&m).memory_bytes()).sum();
     let reserved = host.spec.reserved_memory.bytes().unwrap_or(0);
     host_info.memory_bytes.saturating_sub(reserved).saturating_sub(allocated)
@@ -125,7 +132,7 @@ mod tests {
     fn kstatus_reads_every_phase() {
         let observed = |error: Option<HypervisorError>| {
             let host = new_host();
-            let status = with_conditions(&host, error.as_ref(), Timestamp::UNIX_EPOCH);
+            let status = with_conditions(&host, error.as_ref(), None, Timestamp::UNIX_EPOCH);
             HypervisorHost { status: Some(status), ..host }
         };
         let unavailable = HypervisorError::Unavailable { operation: "o".into(), message: "m".into() };

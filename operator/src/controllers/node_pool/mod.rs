@@ -2,6 +2,7 @@
 
 mod machines;
 mod scale;
+mod source;
 mod status;
 mod version_skew;
 mod watches;
@@ -55,7 +56,7 @@ pub async fn run(
     });
     run_controller(controller, "nodepool", ctx.clone(), shutdown, move |pool| {
         let reconciler = reconciler.clone();
-        async move { reconciler.reconcile(&pool).await }
+        async move { Box::pin(reconciler.reconcile(&pool)).await }
     })
     .await;
 }
@@ -163,6 +164,12 @@ impl Reconciler {
         };
         let mut scope = PoolScope { pool, cluster, machines, contents, skewed, volumes: Observed::NOT_READ };
         let mut decision = self.decide(&scope);
+        let mut waits_for_source = false;
+        if decision.is_ok()
+            && let Some(summary) = source::reconcile(&scope, ctx).await?
+        {
+            (decision, waits_for_source) = (Err(summary), true);
+        }
         if let (Some(cluster), Ok(plan)) = (&scope.cluster, &decision)
             && (plan.has_changes() || !plan.kept.is_empty())
         {
@@ -179,7 +186,7 @@ impl Reconciler {
             if machines::delete_orphaned(&scope, ctx).await? {
                 return Ok(Action::requeue(POLL_INTERVAL));
             }
-            decision = self.decide(&scope);
+            decision = decision.and_then(|_| self.decide(&scope));
         }
         let (plan, mut problem) = match decision {
             Ok(plan) => (plan, None),
@@ -199,8 +206,11 @@ impl Reconciler {
             return Err(error);
         }
         // No watch reports that the Secret exists, or that a volume no longer does.
-        let interval =
-            if scope.contents.is_ok() && plan.kept.is_empty() { RESYNC_INTERVAL } else { RETRY_INTERVAL };
+        let interval = if scope.contents.is_ok() && plan.kept.is_empty() && !waits_for_source {
+            RESYNC_INTERVAL
+        } else {
+            RETRY_INTERVAL
+        };
         let interval = jitter(&*ctx.random, interval);
         Ok(Action::requeue(postponed.map_or(interval, |postponed| postponed.min(interval))))
     }

@@ -1,13 +1,14 @@
 //! Decides which machines a pool needs, and creates, resizes or deletes them.
 
-use kube::api::{ObjectMeta, PostParams};
+use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
     DesiredPowerState, DevCluster, DevMachine, DevMachineSpec, LocalReference, MachineRole, MachineSize,
-    NetworkConnection, NodePool,
+    NetworkConnection,
 };
 use seedbed_planner::conditions::ReadySummary;
+use seedbed_planner::hibernation;
 use seedbed_planner::machine::Outage;
 use seedbed_planner::node_pool::{self, DeletionProgress, Effect, PoolMachine, PoolPlan, Rollout};
 use seedbed_planner::upgrade::worker_version::format_versions;
@@ -23,7 +24,7 @@ use crate::kube_ext::metadata::describe;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::delete::delete;
 use crate::render::ClusterConfig;
-use crate::resources::cluster::{host_ref, is_initialized};
+use crate::resources::cluster::{hibernation_stage, host_ref, is_initialized};
 use crate::resources::conditions::HasConditions;
 use crate::resources::{machine, timing_profile, worker_version};
 use crate::runtime::effect;
@@ -60,7 +61,12 @@ impl Reconciler {
                 },
             })
             .collect();
-        let reserved = local_volumes::reserved_indices(&scope.volumes, &name);
+        let mut reserved = local_volumes::reserved_indices(&scope.volumes, &name);
+        if cluster.spec.source.is_some() {
+            // The nodes of a clone keep the names that they had in the snapshot.
+            let others = ctx.caches.machines_of_cluster(cluster);
+            reserved.extend(others.iter().filter_map(|other| names::machine_index(other.node_name(), &name)));
+        }
         let mut plan = node_pool::decide(replicas, rollout, &machines, &reserved);
         if let Some(upgrade) = active_upgrade {
             if !plan.create.is_empty() {
@@ -97,8 +103,20 @@ impl Reconciler {
         let hash = machine_template::worker_hash(&cluster.spec, &pool.spec, &version, template.contents);
         let release = ctx.caches.release_ref(cluster, &version);
         for index in &plan.create {
-            let mut machine = new_machine(pool, cluster, *index, &version, &hash, release.clone());
-            machine.metadata.annotations = Some(template.annotations());
+            let spec = DevMachineSpec {
+                cluster_ref: LocalReference { name: metadata::name(cluster) },
+                pool_ref: Some(LocalReference { name: metadata::name(pool) }),
+                host_ref: host_ref(cluster),
+                role: MachineRole::Worker,
+                version: version.clone(),
+                release_ref: release.clone(),
+                source: None,
+                machine: pool.spec.machine.clone(),
+                template_hash: hash.clone(),
+                power_state: DesiredPowerState::default(),
+                network: NetworkConnection::default(),
+            };
+            let machine = machine::new(cluster, Some(pool), *index, spec, template.annotations());
             let name = machine.name_any();
             // A machine with this name may exist: it was created after the list was read, or by a user. The
             // next reconcile finds it.
@@ -141,6 +159,13 @@ fn usable_cluster<'a>(scope: &'a PoolScope, ctx: &ControllerContext) -> Result<&
             Reason::Paused,
             "spec.paused of the DevCluster is true".to_owned(),
         ));
+    }
+    if hibernation::is_resting(hibernation_stage(cluster)) {
+        return Err(ReadySummary::Degraded(Reason::Hibernated, "the DevCluster hibernates".to_owned()));
+    }
+    if let Some(restore) = ctx.caches.active_restore(cluster) {
+        let message = format!("ClusterRestore {} replaces the machines", restore.name_any());
+        return Err(ReadySummary::Progressing(Reason::Restoring, message));
     }
     if metadata::name(pool) == names::control_plane_prefix(&metadata::name(cluster)) {
         let message = format!(
@@ -196,43 +221,4 @@ async fn ensure_cluster_exists(cluster: &DevCluster, ctx: &ControllerContext) ->
     }
     let object = describe(cluster);
     Err(ReconcileError::Conflict { object })
-}
-
-fn new_machine(
-    pool: &NodePool,
-    cluster: &DevCluster,
-    index: u32,
-    version: &str,
-    template_hash: &str,
-    release_ref: Option<LocalReference>,
-) -> DevMachine {
-    let mut labels = metadata::cluster_labels(cluster);
-    labels.insert(names::POOL_LABEL.to_owned(), metadata::name(pool));
-    labels.insert(names::ROLE_LABEL.to_owned(), names::role_label(MachineRole::Worker).to_owned());
-    let spec = DevMachineSpec {
-        cluster_ref: LocalReference { name: metadata::name(cluster) },
-        pool_ref: Some(LocalReference { name: metadata::name(pool) }),
-        host_ref: host_ref(cluster),
-        role: MachineRole::Worker,
-        version: version.to_owned(),
-        release_ref,
-        machine: pool.spec.machine.clone(),
-        template_hash: template_hash.to_owned(),
-        power_state: DesiredPowerState::default(),
-        network: NetworkConnection::default(),
-    };
-    let mut machine = DevMachine::new(&names::worker(&metadata::name(pool), index), spec);
-    machine.metadata = ObjectMeta {
-        namespace: pool.metadata.namespace.clone(),
-        labels: Some(labels),
-        finalizers: Some(vec![names::FINALIZER.to_owned()]),
-        owner_references: Some(
-            metadata::owner_reference(pool)
-                .into_iter()
-                .chain(metadata::non_controller_owner_ref(cluster))
-                .collect(),
-        ),
-        ..machine.metadata
-    };
-    machine
 }

@@ -2,9 +2,10 @@
 
 use jiff::Timestamp;
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{DevMachine, NodePoolStatus};
+use seedbed_crds::{DevMachine, HibernationStage, NodePoolStatus};
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
 use seedbed_planner::decision::Wait;
+use seedbed_planner::hibernation;
 use seedbed_planner::node_pool::{PoolPlan, Size};
 
 use super::PoolScope;
@@ -40,6 +41,11 @@ pub fn build(
             summarize(pool.spec.replicas, &workers, current, plan, machines.iter().find_map(missing_settings))
         }
     });
+    let waking = cluster.as_ref().and_then(|cluster| cluster.status.as_ref()?.hibernation.as_ref());
+    let waking = waking.filter(|found| found.stage == HibernationStage::Waking);
+    let summary = waking
+        .and_then(|found| hibernation::while_waking(&summary, now.duration_since(found.since.0)))
+        .unwrap_or(summary);
     let mut updates = summary.conditions();
     let total = workers.total;
     let type_ = condition::UP_TO_DATE;
@@ -119,7 +125,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-    use seedbed_crds::{DevMachine, NodePool};
+    use seedbed_crds::{DevMachine, HibernationStatus, NodePool};
     use seedbed_planner::machine_template::{self, FileContents};
     use serde_json::json;
 
@@ -165,6 +171,29 @@ mod tests {
         };
         let status = build(&scope, plan, problem, None, Timestamp::UNIX_EPOCH);
         NodePool { status: Some(status), ..scope.pool }
+    }
+
+    /// Argo CD shows an unknown state as Degraded.
+    #[test]
+    fn pool_wakes_with_its_cluster() {
+        let mut cluster = new_cluster();
+        let waking =
+            HibernationStatus { stage: HibernationStage::Waking, since: Time(Timestamp::UNIX_EPOCH) };
+        cluster.status.get_or_insert_default().hibernation = Some(waking);
+        let scope = PoolScope {
+            pool: new_pool(),
+            cluster: Some(cluster),
+            machines: vec![worker("Unknown", "ChildClusterUnreachable")],
+            contents: Ok(FileContents::new()),
+            skewed: BTreeSet::new(),
+            volumes: seedbed_planner::Observed::NOT_READ,
+        };
+        let reason = |now| {
+            let conditions = build(&scope, &PoolPlan::default(), None, None, now).conditions;
+            conditions.into_iter().find(|found| found.type_ == condition::READY).unwrap().reason
+        };
+        assert_eq!(reason(Timestamp::UNIX_EPOCH), "Waking");
+        assert_eq!(reason(Timestamp::UNIX_EPOCH + hibernation::WAKE_TIMEOUT), "ChildClusterUnreachable");
     }
 
     #[test]

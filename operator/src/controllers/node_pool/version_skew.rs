@@ -7,7 +7,6 @@
 
 use std::collections::BTreeSet;
 
-use kube::ResourceExt;
 use seedbed_crds::{DevCluster, DevMachine, NodePool};
 use seedbed_planner::upgrade::{Version, worker_version};
 
@@ -80,6 +79,6 @@ pub async fn machines_with_version_skew(
 }
 
 async fn live_kubelet_version(child: &dyn ChildCluster, machine: &DevMachine) -> Option<String> {
-    let node = child.get_node(&machine.name_any()).await.ok()??;
+    let node = child.get_node(machine.node_name()).await.ok()??;
     Some(nodes::kubelet_version(&node).to_owned())
 }

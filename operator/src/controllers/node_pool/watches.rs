@@ -16,12 +16,12 @@ use crate::reconcile::ControllerContext;
 use crate::resources::changes;
 
 /// Returns a controller that also reconciles a pool when its machines or its cluster change, and when an
-/// upgrade of its cluster starts or completes.
+/// upgrade or a restore of its cluster starts or completes.
 pub fn controller(
     ctx: &Arc<ControllerContext>,
     watches: &SharedWatches,
 ) -> Controller<DeserializeGuard<NodePool>> {
-    let (on_cluster, on_upgrade) = (ctx.clone(), ctx.clone());
+    let (on_cluster, on_upgrade, on_restore) = (ctx.clone(), ctx.clone(), ctx.clone());
     watches
         .pools
         .controller()
@@ -32,6 +32,13 @@ pub fn controller(
         .reconcile_on(watches.clusters.map_changed_to(changes::of_cluster, move |cluster| {
             let pools = cluster.0.as_ref().map(|c| on_cluster.caches.pools_of_cluster(c)).unwrap_or_default();
             pools.iter().map(object_ref).collect::<Vec<_>>()
+        }))
+        .reconcile_on(watches.restores.map_changed_to(changes::of_restore, move |restore| {
+            let key = restore
+                .0
+                .as_ref()
+                .map(|found| cluster_key(&metadata::namespace(found), &found.spec.cluster_ref.name));
+            key.map(|key| on_restore.caches.pool_index.object_refs(&key)).unwrap_or_default()
         }))
         .reconcile_on(watches.upgrades.map_changed_to(changes::of_upgrade, move |upgrade| {
             let name = upgrade.0.as_ref().map(|u| u.spec.cluster_ref.name.clone());

@@ -101,6 +101,7 @@ impl Fixture {
             memory_bytes: 64 << 30,
             pool_capacity_bytes: 1 << 40,
             pool_available_bytes: 1 << 40,
+            disk_copies: seedbed_hypervisor::CopyMethod::Overlay,
         };
         let host = Arc::new(InMemoryHypervisor::new(facts, Arc::new(machines.clone())));
         machines.set_host(&host);

@@ -85,8 +85,14 @@ fn conditions(object: &Value) -> String {
 fn user_object(kind: &str, object: &Value) -> String {
     let mut status = object["status"].clone();
     if let Some(fields) = status.as_object_mut() {
-        for field in ["conditions", "observedGeneration", "initializedAt", "controlPlaneEndpoint", "network"]
-        {
+        for field in [
+            "conditions",
+            "observedGeneration",
+            "initializedAt",
+            "readyAt",
+            "controlPlaneEndpoint",
+            "network",
+        ] {
             fields.remove(field);
         }
         let control_planes = fields.get_mut("controlPlanes").and_then(Value::as_array_mut);

@@ -11,7 +11,9 @@ use seedbed_simulated_machines::Failure;
 use seedbed_simulation::harness::{
     child_api, create_in_child, has_no_finalizers, is_ready, list_in_child, phase, reason,
 };
-use seedbed_simulation::objects::{cluster, cluster_upgrade, job_check, pool, release};
+use seedbed_simulation::objects::{
+    clone, cluster, cluster_upgrade, job_check, pool, release, restore, snapshot,
+};
 use seedbed_simulation::{Environment, NAMESPACE, Settings};
 use serde_json::{Value, json};
 
@@ -517,4 +519,45 @@ fn run_pods(env: &Environment, nodes: &[&str]) {
         }
         assert!(store.list(&kind, NAMESPACE, &Selector::default()).count() > 0);
     });
+}
+
+/// Takes a snapshot, restores it, clones it, and deletes it.
+pub const SNAPSHOT: Scenario =
+    Scenario { name: "snapshot", prepare: |_| {}, perform: |run| restore_and_clone(run).boxed_local() };
+
+/// An upgrade keeps a snapshot.
+pub const KEPT_SNAPSHOT: Scenario =
+    Scenario { name: "kept snapshot", prepare: |_| {}, perform: |run| kept_snapshot(run).boxed_local() };
+
+async fn restore_and_clone(run: &mut ScenarioRun) {
+    create(run).await;
+    run.env.create(snapshot("first", "demo")).unwrap();
+    run.until("the snapshot", async |env| is_ready(env, "ClusterSnapshot", "first")).await;
+    run.env.create(restore("back", "demo", "first")).unwrap();
+    run.until("the restore", async |env| reason(env, "ClusterRestore", "back", "Succeeded") == "Restored")
+        .await;
+    for object in clone("try", "first", VERSION, 1) {
+        run.env.create(object).unwrap();
+    }
+    run.until("the clone", async |env| is_ready(env, "DevCluster", "try")).await;
+    for found in run.env.list("ClusterSnapshot") {
+        run.env.delete("ClusterSnapshot", found["metadata"]["name"].as_str().unwrap()).unwrap();
+    }
+    run.until("no snapshot", async |env| env.list("ClusterSnapshot").is_empty()).await;
+}
+
+async fn kept_snapshot(run: &mut ScenarioRun) {
+    create(run).await;
+    run.env.create(release(NEXT)).unwrap();
+    let mut upgrade = cluster_upgrade("next", "demo", NEXT);
+    upgrade["spec"]["keepSnapshot"] = true.into();
+    run.env.create(upgrade).unwrap();
+    run.until("the upgrade", async |env| {
+        phase(env, "next") == "Done" && env.list("ClusterSnapshot").len() == 1
+    })
+    .await;
+    for found in run.env.list("ClusterSnapshot") {
+        run.env.delete("ClusterSnapshot", found["metadata"]["name"].as_str().unwrap()).unwrap();
+    }
+    run.until("no snapshot", async |env| env.list("ClusterSnapshot").is_empty()).await;
 }

@@ -58,7 +58,7 @@ pub struct PeakMemory {
 pub struct Benchmark {
     /// The size of the measurement.
     pub sizes: Sizes,
-    seed_cluster: LocalCluster,
+    pub seed_cluster: LocalCluster,
     folder: PathBuf,
     log: RefCell<AuditLogReader>,
 }

@@ -17,6 +17,7 @@ mod floor;
 mod plot;
 mod processes;
 mod requests;
+mod scrapes;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -89,6 +90,15 @@ async fn measure(benchmark: &Benchmark) -> Value {
         ready.as_secs_f64()
     ));
 
+    let peak_when_ready = benchmark.peak_memory().operator;
+    let scrapes = scrapes::measure(benchmark.seed_cluster.settings.metrics_port());
+    let peak_when_scraped = benchmark.peak_memory().operator;
+    log(&format!(
+        "{} MB, and {} MB after these scrapes: {scrapes}",
+        peak_when_ready / 1_000_000,
+        peak_when_scraped / 1_000_000
+    ));
+
     let settled = benchmark.wait_until_idle(IDLE_BEFORE).await;
     let requests_settled = benchmark.requests();
     let before_idle = benchmark.cpu_time();
@@ -144,6 +154,9 @@ async fn measure(benchmark: &Benchmark) -> Value {
         "cpu_seconds": creation.operator,
         "cpu_seconds_beside": creation.others(),
         "rss_bytes": peak.operator,
+        "rss_bytes_when_ready": peak_when_ready,
+        "rss_bytes_when_scraped": peak_when_scraped,
+        "scrapes": scrapes,
         "rss_bytes_simulator": peak.simulator,
         "requests": requests.by_verb(),
         "requests_by_resource": requests.by_resource(),

@@ -94,6 +94,7 @@ impl Setting {
             memory_bytes: 64 << 30,
             pool_capacity_bytes: 1 << 40,
             pool_available_bytes: 1 << 40,
+            disk_copies: seedbed_hypervisor::CopyMethod::Overlay,
         };
         let host = Arc::new(InMemoryHypervisor::new(facts, one.clone()));
         let owner = Owner {

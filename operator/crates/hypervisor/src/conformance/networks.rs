@@ -20,6 +20,7 @@ pub(super) fn spec(fixture: &Fixture) -> NetworkSpec {
         bridge: fixture.bridge.clone(),
         cidr: fixture.cidr,
         dns_domain: format!("{}.seedbed", fixture.prefix),
+        routed_through: None,
         wildcard_domains: vec![WildcardDomain {
             is_exact: false,
             name: format!("{}.seedbed.test", fixture.prefix),

@@ -54,6 +54,9 @@ pub trait GuestRuntime: Send + Sync + 'static {
     /// Called when a volume is deleted.
     fn disk_deleted(&self, _volume: &str) {}
 
+    /// Called when a volume is created with the content of another one.
+    fn volume_copied(&self, _source: &str, _copy: &str) {}
+
     /// Called when a snapshot of a volume is created.
     fn snapshot_created(&self, _volume: &str) {}
 
@@ -271,6 +274,10 @@ impl InMemoryHypervisor {
                     self.guests.snapshot_reverted(&disk);
                     name
                 }
+                Change::VolumeCopied(source, copy) => {
+                    self.guests.volume_copied(&source, &copy);
+                    continue;
+                }
                 Change::DefinitionChanged(name) => name,
             };
             self.publish(HostEvent { domain: Some(name.clone()), kind: EventKind::DomainChanged });
@@ -326,6 +333,7 @@ impl InMemoryHypervisor {
 
 #[async_trait]
 impl Hypervisor for InMemoryHypervisor {
+    #[allow(clippy::too_many_lines, reason = "one arm for each request")]
     async fn call(&self, request: HostRequest) -> Result<HostResponse, HypervisorError> {
         let operation = request.operation();
         let result = match &request {
@@ -419,6 +427,9 @@ impl Hypervisor for InMemoryHypervisor {
             }
             HostRequest::RevertToSnapshot { domain, owner } => {
                 self.try_update(operation, |state| state.revert_to_snapshot(domain, owner))
+            }
+            HostRequest::CopyDisks { machines } => {
+                self.try_update(operation, |state| state.copy_disks(machines))
             }
             HostRequest::AttachDisk { domain, owner, disk } => {
                 self.try_update(operation, |state| state.attach_disk(domain, owner, disk))

@@ -23,6 +23,8 @@ pub(super) enum Change {
     SnapshotCommitted(String, String),
     /// A snapshot was reverted: the domain and the volume.
     SnapshotReverted(String, String),
+    /// A volume was created with the content of another one: the source and the copy.
+    VolumeCopied(String, String),
     /// A domain was defined, redefined or undefined.
     DefinitionChanged(String),
 }

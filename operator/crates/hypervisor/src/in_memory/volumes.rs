@@ -5,10 +5,12 @@ use std::io::Read;
 use sha2::{Digest, Sha256};
 
 use super::error::CallError;
-use super::state::State;
-use crate::{ByteSource, VolumeFormat, VolumeInfo, VolumeSpec, digest};
+use super::state::{Change, State};
+use crate::{ByteSource, DiskCopies, VolumeFormat, VolumeInfo, VolumeSpec, digest};
 
 const CHUNK: usize = 1 << 16;
+/// The space that the copy of a disk takes.
+const COPY_BYTES: u64 = 1 << 20;
 
 /// Position of the virtual size in a qcow2 header, a big-endian number. See
 /// <https://www.qemu.org/docs/master/interop/qcow2.html>.
@@ -29,6 +31,7 @@ impl State {
         self.check_space()?;
         if let Some(base) = &spec.backing {
             self.check_complete(base)?;
+            self.changes.push(Change::VolumeCopied(base.clone(), spec.name.clone()));
         }
         let volume = VolumeInfo {
             name: spec.name.clone(),
@@ -37,6 +40,32 @@ impl State {
             complete: false,
         };
         self.volumes.insert(spec.name.clone(), volume);
+        Ok(())
+    }
+
+    pub(super) fn copy_disks(&mut self, machines: &[DiskCopies]) -> Result<(), CallError> {
+        let volumes = || machines.iter().flat_map(|machine| &machine.volumes);
+        if volumes().all(|(_, copy)| self.is_complete(copy)) {
+            return Ok(());
+        }
+        self.volumes.retain(|name, _| volumes().all(|(_, copy)| copy != name));
+        for DiskCopies { domain, owner, .. } in machines {
+            self.domains
+                .get(domain)
+                .ok_or_else(|| CallError::NotFound(format!("domain {domain}")))?
+                .check_owner(owner)?;
+        }
+        self.check_space()?;
+        let copies = volumes().map(|(volume, copy)| {
+            let source =
+                self.volumes.get(volume).ok_or_else(|| CallError::NotFound(format!("volume {volume}")))?;
+            let allocation_bytes = source.allocation_bytes.max(COPY_BYTES);
+            Ok((copy.clone(), VolumeInfo { name: copy.clone(), allocation_bytes, complete: true, ..*source }))
+        });
+        let copies = copies.collect::<Result<Vec<_>, CallError>>()?;
+        self.volumes.extend(copies);
+        self.changes
+            .extend(volumes().map(|(volume, copy)| Change::VolumeCopied(volume.clone(), copy.clone())));
         Ok(())
     }
 

@@ -1,9 +1,9 @@
 //! Copies volumes for container machines.
 //!
-//! A container's root file system is on a loop device, which supports only raw files. Therefore a root volume
-//! is a full copy of its image, and a snapshot is a copy of the root volume. One side of each copy is a qcow2
-//! volume: libvirt then uses `qemu-img`, which skips holes, whereas its own copy of raw files reads all of
-//! them.
+//! A container's root file system is on a loop device, which supports only raw files. Therefore a root volume is a copy of its image,
+//! and a snapshot is a copy of the root volume. In a pool with reflinks, copies between raw volumes are instant. In other pools, one
+//! side of each copy is a qcow2 volume: libvirt then uses `qemu-img`, which skips holes, whereas its own copy of raw files reads all
+//! of them.
 //!
 //! libvirt cannot attach a file to a running container. Therefore attached images are copied to a separate
 //! pool, whose directory is mounted in every container machine.
@@ -12,10 +12,11 @@
 
 use virt::storage_pool::StoragePool;
 use virt::storage_vol::StorageVol;
+use virt::sys;
 
 use super::session::Session;
 use super::xml::{pool_path, render_pool, render_volume};
-use crate::{HypervisorError, VolumeFormat, VolumeSpec};
+use crate::{CopyMethod, DISK_COPY_SUFFIX, HypervisorError, VolumeFormat, VolumeSpec};
 
 /// Suffix of the volume that marks a copy as unfinished.
 pub(super) const COPYING_SUFFIX: &str = ".copying";
@@ -24,7 +25,22 @@ impl Session {
     /// Creates a raw volume with the content of an image. Does nothing if the copy is finished.
     pub(super) fn create_copy(&self, spec: &VolumeSpec, image: &str) -> Result<(), HypervisorError> {
         let pool = self.storage_pool()?;
-        self.copy_volume(&pool, spec, &self.complete_volume(image)?)
+        let mut source = self.complete_volume(image)?;
+        let parsed = self.parsed_volume(&source)?;
+        if !image.ends_with(DISK_COPY_SUFFIX) && (self.machine_type.copy_method)(self) == CopyMethod::Reflink
+        {
+            // The first machine converts the image, and all others wait for that.
+            let _first = self.conversion.lock();
+            self.share_image(image)?;
+            source = self
+                .find_copy(&self.images_pool()?, image)?
+                .ok_or_else(|| self.not_found(format!("volume {image}")))?;
+        } else if let Some(backing) = parsed.backing {
+            return Err(self.operation_failed(format!(
+                "volume {image} refers to the file {backing}, expected a volume that stands alone"
+            )));
+        }
+        self.copy_volume(&pool, spec, &source)
     }
 
     /// Makes a complete image visible to container machines.
@@ -57,10 +73,7 @@ impl Session {
     ) -> Result<(), HypervisorError> {
         let name = copy.name.as_str();
         let key = format!("{}/{name}", pool.name().map_err(|error| self.map_error(&error))?);
-        let _lock = self.volume_locks.try_lock(&key).ok_or_else(|| HypervisorError::Busy {
-            operation: self.operation.clone(),
-            message: format!("volume {name} is still being copied"),
-        })?;
+        let _lock = self.lock_volume(&key)?;
         if self.find_copy(pool, name)?.is_some() {
             return Ok(());
         }
@@ -72,7 +85,10 @@ impl Session {
         let xml = render_volume(name, copy.capacity_bytes, copy.format, None)
             .map_err(|error| self.xml_error(&error))?;
         let map_error = |error| self.map_error(&error);
-        let volume = StorageVol::create_xml_from(pool, &xml, source, 0).map_err(map_error)?;
+        let is_instant =
+            copy.format == VolumeFormat::Raw && self.parsed_volume(source)?.is_raw && self.has_reflinks();
+        let flags = if is_instant { sys::VIR_STORAGE_VOL_CREATE_REFLINK } else { 0 };
+        let volume = StorageVol::create_xml_from(pool, &xml, source, flags).map_err(map_error)?;
         // `qemu-img` gives the copy the size of its source.
         if volume.info().map_err(map_error)?.capacity < copy.capacity_bytes {
             volume.resize(copy.capacity_bytes, 0).map_err(map_error)?;

@@ -24,6 +24,7 @@ impl Session {
             memory_bytes: self.memory_total()?.unwrap_or(node.memory) << 10,
             pool_capacity_bytes: pool.capacity,
             pool_available_bytes: pool.available,
+            disk_copies: (self.machine_type.copy_method)(self),
         })
     }
 

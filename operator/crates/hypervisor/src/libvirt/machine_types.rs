@@ -5,7 +5,7 @@ use virt::sys;
 use super::containers;
 use super::session::{MachineType, Session};
 use super::xml::Driver;
-use crate::{DomainType, PowerState};
+use crate::{CopyMethod, DomainType, PowerState};
 
 const LIVE: u32 = sys::VIR_DOMAIN_AFFECT_LIVE;
 const SAVED_STATE: u32 = sys::VIR_DOMAIN_UNDEFINE_MANAGED_SAVE | sys::VIR_DOMAIN_UNDEFINE_SNAPSHOTS_METADATA;
@@ -44,7 +44,10 @@ const VIRTUAL_MACHINES: MachineType = MachineType {
     undefine_flags: SAVED_STATE
         | sys::VIR_DOMAIN_UNDEFINE_CHECKPOINTS_METADATA
         | sys::VIR_DOMAIN_UNDEFINE_NVRAM,
-    volume_deleted: |_, _| Ok(()),
+    copy_method: |_| CopyMethod::Overlay,
+    begin_disk_copies: Session::begin_backup,
+    finish_disk_copies: Session::finish_backup,
+    volume_deleted: |session, _| session.delete_released_copies(),
 };
 
 const CONTAINERS: MachineType = MachineType {
@@ -75,6 +78,9 @@ const CONTAINERS: MachineType = MachineType {
     revert_to_snapshot: Session::restore_container_snapshot,
     delete_snapshot_data: Session::remove_container_snapshot,
     undefine_flags: 0,
+    copy_method: |session| if session.has_reflinks() { CopyMethod::Reflink } else { CopyMethod::Full },
+    begin_disk_copies: Session::copy_volumes,
+    finish_disk_copies: |_, _| Ok(()),
     volume_deleted: Session::unshare_image,
 };
 

@@ -5,19 +5,25 @@
 //! own thread, with a timeout and a limit on concurrent calls. The host never accesses files of the
 //! operator's machine: they are uploaded.
 
+mod backing;
+mod backups;
 mod blocking;
+mod commands;
 mod connection;
 mod containers;
 mod copies;
+mod disk_copies;
 mod domains;
 mod errors;
 mod events;
+mod freeze;
 mod host;
 mod hotplug;
 mod locks;
 mod machine_types;
 mod networks;
 mod power;
+mod reflinks;
 mod session;
 mod snapshots;
 mod upload;
@@ -99,6 +105,8 @@ pub struct Libvirt {
     consoles: Consoles,
     volume_locks: VolumeLocks,
     container_start: Arc<Mutex<()>>,
+    conversion: Arc<Mutex<()>>,
+    reflinks: Arc<Mutex<Option<bool>>>,
     events: broadcast::Sender<HostEvent>,
 }
 
@@ -117,6 +125,8 @@ impl Libvirt {
             consoles: Consoles::default(),
             volume_locks: VolumeLocks::default(),
             container_start: Arc::default(),
+            conversion: Arc::default(),
+            reflinks: Arc::default(),
             events,
             config,
         })
@@ -136,6 +146,8 @@ impl Libvirt {
             consoles: self.consoles.clone(),
             volume_locks: self.volume_locks.clone(),
             container_start: Arc::clone(&self.container_start),
+            conversion: Arc::clone(&self.conversion),
+            reflinks: Arc::clone(&self.reflinks),
         })
     }
 }
@@ -151,9 +163,9 @@ impl Hypervisor for Libvirt {
             | HostRequest::SuspendDomain { .. }
             | HostRequest::DestroyDomain { .. } => (&self.calls, limits.power),
             HostRequest::CreateVolume { spec } if spec.is_copy() => (&self.uploads, COPY_TIMEOUT),
-            HostRequest::CreateSnapshot { .. } | HostRequest::RevertToSnapshot { .. } => {
-                (&self.uploads, COPY_TIMEOUT)
-            }
+            HostRequest::CreateSnapshot { .. }
+            | HostRequest::RevertToSnapshot { .. }
+            | HostRequest::CopyDisks { .. } => (&self.uploads, COPY_TIMEOUT),
             HostRequest::CommitSnapshot { .. } => (&self.uploads, BLOCK_COMMIT_TIMEOUT),
             HostRequest::UploadVolume { timeout, .. } => (&self.uploads, *timeout),
             // Container machines require a raw copy of the image first.
@@ -235,6 +247,7 @@ impl Session {
             HostRequest::CreateSnapshot { domain, owner } => self.create_snapshot(domain, owner),
             HostRequest::CommitSnapshot { domain, owner } => self.commit_snapshot(domain, owner),
             HostRequest::RevertToSnapshot { domain, owner } => self.revert_to_snapshot(domain, owner),
+            HostRequest::CopyDisks { machines } => self.copy_disks(machines),
             HostRequest::AttachDisk { domain, owner, disk } => self.attach_disk(domain, owner, disk),
             HostRequest::DetachDisk { domain, owner, serial } => self.detach_disk(domain, owner, serial),
         };

@@ -12,7 +12,7 @@ use virt::storage_pool::StoragePool;
 use super::errors::{ErrorKind, classify, xml_error};
 use super::locks::{Consoles, VolumeLocks};
 use super::xml::{DomainXml, Driver, XmlError};
-use crate::{AttachedDisk, DomainSpec, DomainType, HypervisorError};
+use crate::{AttachedDisk, CopyMethod, DiskCopies, DomainSpec, DomainType, HypervisorError};
 
 type Outcome<T = ()> = Result<T, HypervisorError>;
 type OnDomain = fn(&Session, &str, &Domain) -> Outcome;
@@ -42,6 +42,10 @@ pub(super) struct MachineType {
     /// Deletes what a snapshot has in the pool, before the domain is undefined with `undefine_flags`.
     pub delete_snapshot_data: OnDomain,
     pub undefine_flags: u32,
+    pub copy_method: fn(&Session) -> CopyMethod,
+    /// Fixes the content of the copies of a machine that is not off, while its guest is frozen.
+    pub begin_disk_copies: fn(&Session, &StoragePool, &DiskCopies, &Domain) -> Outcome,
+    pub finish_disk_copies: fn(&Session, &Domain) -> Outcome,
     pub volume_deleted: fn(&Session, &str) -> Outcome,
 }
 
@@ -60,6 +64,10 @@ pub(super) struct Session {
     pub volume_locks: VolumeLocks,
     /// Held while a container machine starts.
     pub container_start: Arc<Mutex<()>>,
+    /// Held while a guest image is converted for container machines.
+    pub conversion: Arc<Mutex<()>>,
+    /// Whether the storage pool has reflinks, once that is known.
+    pub reflinks: Arc<Mutex<Option<bool>>>,
 }
 
 impl Session {

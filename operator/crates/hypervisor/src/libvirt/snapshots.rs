@@ -4,6 +4,7 @@
 use uuid::Uuid;
 use virt::domain::Domain;
 use virt::domain_snapshot::DomainSnapshot;
+use virt::storage_pool::StoragePool;
 use virt::sys;
 
 use super::session::Session;
@@ -111,6 +112,22 @@ impl Session {
         self.optional(deleted).map(drop)
     }
 
+    /// Returns the name of the overlay that the guest writes to, if it has one.
+    pub(super) fn active_overlay(
+        &self,
+        pool: &StoragePool,
+        name: &str,
+        domain: &Domain,
+    ) -> Result<Option<String>, HypervisorError> {
+        let found = self.parsed(domain)?;
+        if !found.disks.first().is_some_and(is_overlay) {
+            return Ok(None);
+        }
+        // The pool does not notice files that snapshots create.
+        pool.refresh(0).map_err(|error| self.map_error(&error))?;
+        Ok(Some(overlay_name(name, found.uuid)))
+    }
+
     /// Returns the host path of a file in the directory of the disk's volume.
     fn path_beside_volume(&self, disk: Option<&DiskXml>, name: &str) -> Result<String, HypervisorError> {
         let volume = disk
@@ -209,6 +226,8 @@ mod tests {
             consoles: Consoles::default(),
             volume_locks: VolumeLocks::default(),
             container_start: Arc::default(),
+            conversion: std::sync::Arc::default(),
+            reflinks: std::sync::Arc::default(),
         }
     }
 

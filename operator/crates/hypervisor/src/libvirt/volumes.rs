@@ -9,10 +9,12 @@ use std::collections::HashSet;
 use virt::storage_pool::StoragePool;
 use virt::storage_vol::StorageVol;
 
+use super::backing::RELEASED_SUFFIX;
 use super::copies::COPYING_SUFFIX;
+use super::locks::VolumeLock;
 use super::session::Session;
-use super::xml::render_volume;
-use crate::{HypervisorError, VolumeFormat, VolumeInfo, VolumeSpec};
+use super::xml::{VolumeXml, parse_volume, render_volume};
+use crate::{CopyMethod, DISK_COPY_SUFFIX, HypervisorError, VolumeFormat, VolumeInfo, VolumeSpec};
 
 const COMPLETION_SUFFIX: &str = ".complete";
 
@@ -33,7 +35,9 @@ impl Session {
         for (name, volume) in &named {
             // A marker without its volume is listed, because it is a leftover.
             let marked = name.strip_suffix(COMPLETION_SUFFIX).or_else(|| name.strip_suffix(COPYING_SUFFIX));
-            if marked.is_some_and(|marked| present.contains(marked)) {
+            let is_released = name.ends_with(RELEASED_SUFFIX)
+                || present.contains(format!("{name}{RELEASED_SUFFIX}").as_str());
+            if is_released || marked.is_some_and(|marked| present.contains(marked)) {
                 continue;
             }
             match self.volume_info(name, volume, present.contains(completion_marker(name).as_str())) {
@@ -51,6 +55,12 @@ impl Session {
             return Ok(None);
         };
         let complete = self.find_volume(&pool, &completion_marker(name))?.is_some();
+        if !complete
+            && name.ends_with(DISK_COPY_SUFFIX)
+            && self.find_volume(&pool, &format!("{name}{RELEASED_SUFFIX}"))?.is_some()
+        {
+            return Ok(None);
+        }
         match self.volume_info(name, &volume, complete) {
             // Deleted since it was looked up.
             Err(HypervisorError::NotFound { .. }) => Ok(None),
@@ -83,9 +93,29 @@ impl Session {
 
     pub(super) fn delete_volume(&self, name: &str) -> Result<(), HypervisorError> {
         let pool = self.storage_pool()?;
+        let is_disk_copy = name.ends_with(DISK_COPY_SUFFIX);
+        // The copy would appear after its deletion.
+        let _lock = is_disk_copy.then(|| self.lock_volume(name)).transpose()?;
         self.remove_volume(&pool, &completion_marker(name))?;
-        self.remove_copy(&pool, name)?;
+        let released = format!("{name}{RELEASED_SUFFIX}");
+        if !is_disk_copy || (self.machine_type.copy_method)(self) != CopyMethod::Overlay {
+            self.remove_copy(&pool, name)?;
+        } else if self.find_volume(&pool, &released)?.is_none() {
+            self.create_raw_volume(&pool, &released, 0)?;
+        }
         (self.machine_type.volume_deleted)(self, name)
+    }
+
+    pub(super) fn lock_volume(&self, name: &str) -> Result<VolumeLock, HypervisorError> {
+        self.volume_locks.try_lock(name).ok_or_else(|| HypervisorError::Busy {
+            operation: self.operation.clone(),
+            message: format!("volume {name} is still being copied"),
+        })
+    }
+
+    pub(super) fn parsed_volume(&self, volume: &StorageVol) -> Result<VolumeXml, HypervisorError> {
+        let xml = volume.xml_desc(0).map_err(|error| self.map_error(&error))?;
+        parse_volume(&xml).map_err(|error| self.xml_error(&error))
     }
 
     /// Returns the host path of a volume. Fails if the volume is incomplete.

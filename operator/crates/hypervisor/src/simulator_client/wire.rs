@@ -63,6 +63,7 @@ impl Settings {
             memory_bytes: self.memory_bytes,
             pool_capacity_bytes: self.pool_capacity_bytes,
             pool_available_bytes: self.pool_capacity_bytes,
+            disk_copies: crate::CopyMethod::Overlay,
         }
     }
 }

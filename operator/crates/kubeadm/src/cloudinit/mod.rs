@@ -20,6 +20,8 @@ pub struct CloudInit {
     pub fqdn: String,
     /// Public keys for SSH access as the image's default user, in the format of `authorized_keys`.
     pub ssh_authorized_keys: Vec<String>,
+    /// Whether the disk has SSH host keys that stay, because clients know them.
+    pub keeps_host_keys: bool,
 }
 
 /// A file of the `NoCloud` data source.
@@ -44,6 +46,9 @@ impl CloudInit {
         });
         if !self.ssh_authorized_keys.is_empty() {
             user_data["ssh_authorized_keys"] = json!(self.ssh_authorized_keys);
+        }
+        if self.keeps_host_keys {
+            user_data["ssh_deletekeys"] = false.into();
         }
         let meta_data = json!({"instance-id": self.instance_id, "local-hostname": self.hostname});
         Ok(vec![

@@ -178,7 +178,7 @@ fn independent_addons_run_side_by_side_and_others_in_order() {
     ]);
     let machine = json!({"cpus": 2, "memory": "2Gi", "disk": "8Gi"});
     let spec = json!({"version": "v1.35.4", "hostRef": {"name": "a"}, "controlPlane": {"machine": machine}, "addons": addons});
-    let desired = desired(&serde_json::from_value(spec).unwrap(), Version::parse("v1.35.4").unwrap());
+    let desired = desired(&serde_json::from_value(spec).unwrap(), Version::parse("v1.35.4").unwrap(), None);
     let (mut jobs, mut waves) = (Vec::new(), Vec::new());
     while jobs.len() < desired.len() {
         let mut wave = Vec::new();
@@ -194,4 +194,25 @@ fn independent_addons_run_side_by_side_and_others_in_order() {
         }
     }
     assert_eq!(waves, ["metallb traefik", "own", "cert-manager", "metrics-server"]);
+}
+
+#[test]
+fn clone_installs_again_only_what_has_addresses() {
+    let revisions = |source: Value, node_cidr: &str| {
+        let spec = json!({
+            "version": "v1.35.4", "controlPlane": {"machine": {"cpus": 2, "memory": "2Gi", "disk": "8Gi"}}, "source": source,
+            "cni": {"type": "Flannel"}, "addons": [{"name": "metallb"}, {"name": "metrics-server"}, {"name": "traefik"}],
+        });
+        desired(
+            &serde_json::from_value(spec).unwrap(),
+            Version::parse("v1.35.4").unwrap(),
+            node_cidr.parse().ok(),
+        )
+    };
+    let source = revisions(Value::Null, "10.64.0.0/24");
+    let clone = revisions(json!({"snapshotRef": {"name": "good"}}), "10.64.1.0/24");
+    let changed: Vec<_> =
+        clone.iter().filter(|addon| !source.contains(addon)).map(|addon| &addon.name).collect();
+    assert_eq!(changed, ["flannel", "metallb", "traefik"]);
+    assert_eq!(source, revisions(Value::Null, "10.64.1.0/24"));
 }

@@ -35,7 +35,7 @@ impl Outage {
 
     /// Returns true if a condition with this reason reports an outage that a user wants.
     pub fn is_reason(reason: Reason) -> bool {
-        [Reason::Halted, Reason::Suspended, Reason::Isolated].contains(&reason)
+        [Reason::Halted, Reason::Suspended, Reason::Isolated, Reason::Hibernated].contains(&reason)
     }
 }
 
@@ -102,9 +102,9 @@ fn rest(outage: Option<Outage>) -> Decision {
 }
 
 /// Decides how to switch a guest off. A suspended guest is resumed first, because it cannot shut down.
-fn shut_down(observed: &MachineObservation, domain: &Domain) -> Decision {
+pub(super) fn shut_down(observed: &MachineObservation, domain: &Domain) -> Decision {
     match (observed.shutdown, domain.power) {
-        (Shutdown::Overdue, _) => Decision::Run(Effect::PowerOff),
+        (Shutdown::Overdue, _) | (_, Power::Crashed) => Decision::Run(Effect::PowerOff),
         (_, Power::Paused) => Decision::Run(Effect::ResumeDomain),
         (Shutdown::NotStarted, _) => Decision::Run(Effect::ShutDown),
         (Shutdown::InProgress, _) => {

@@ -9,8 +9,11 @@ fn domain(power: Power) -> Domain {
 
 fn new_machine(role: MachineRole) -> MachineObservation {
     MachineObservation {
+        rest: None,
         role,
         paused: false,
+        replaced: false,
+        resumes: false,
         desired_power: DesiredPowerState::Running,
         desired_connection: NetworkConnection::Connected,
         restart: None,
@@ -371,6 +374,7 @@ fn kubeadm_stalls_after_three_attempts() {
 fn deleted_machine() -> MachineDeletion {
     MachineDeletion {
         paused: false,
+        awaits_snapshot: false,
         cluster_deleting: false,
         retain: false,
         has_outage: false,

@@ -6,6 +6,8 @@ crate::effect::effects! {
     pub enum Effect of "ClusterUpgrade" {
         /// Add the finalizer and acquire the cluster's upgrade lock, which is also the journal.
         AcquireLock => "starting the upgrade",
+        /// Create the `ClusterSnapshot` that the upgrade keeps.
+        KeepSnapshot => "taking a snapshot of the cluster",
         /// Attach the disk with the new release's files to the guest.
         AttachDisk => "attaching the upgrade disk",
         DetachDisk => "detaching the upgrade disk",

@@ -16,6 +16,8 @@ pub struct VersionObservation {
     pub releases: Vec<Version>,
     /// The upgrades of the cluster, oldest first, without dry runs.
     pub upgrades: Vec<Upgrade>,
+    /// Whether the cluster was restored at this generation of its spec.
+    pub restored: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,6 +52,8 @@ pub enum VersionDecision {
     Failed(String),
     /// The user cancelled the upgrade with this name, and the spec has not changed since.
     Cancelled(String),
+    /// A restore has brought this older version back, and the spec has not changed since.
+    Restored(Version),
     /// No upgrade leads to the version, for this reason.
     NoUpgradePath(String),
 }
@@ -71,6 +75,9 @@ pub fn decide(observed: &VersionObservation, is_taken: &dyn Fn(&str) -> bool) ->
         Observed::Known(version) => *version,
         Observed::Unknown(why) => return VersionDecision::Unknown(why.to_string()),
     };
+    if observed.restored && running < observed.desired {
+        return VersionDecision::Restored(running);
+    }
     // The version is observed periodically, and can be older than the end of the last upgrade.
     let is_stale = |upgrade: &Upgrade| match upgrade.outcome {
         Some(Outcome::Done) => running < upgrade.to,
@@ -168,6 +175,7 @@ mod tests {
 
     fn observed(running: &str, desired: &str) -> VersionObservation {
         VersionObservation {
+            restored: false,
             cluster: "demo".into(),
             generation: 4,
             desired: v(desired),

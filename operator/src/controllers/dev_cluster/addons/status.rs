@@ -19,7 +19,7 @@ pub fn is_installed(scope: &ClusterScope, state: &ObservedAddons, name: &str) ->
     let Some(state) = state.as_ref().and_then(Observed::known) else {
         return false;
     };
-    let desired = desired(&scope.cluster.spec, state.version);
+    let desired = desired(scope, state.version);
     desired.iter().any(|addon| addon.name == name && has_completed(&state.jobs, addon))
 }
 
@@ -73,7 +73,7 @@ pub fn condition(
         Observed::Unknown(why) => return unknown(why),
         Observed::Known(state) => state,
     };
-    let desired = desired(&scope.cluster.spec, *version);
+    let desired = desired(scope, *version);
     let job_of = |job: &AddonJob| format!("Job kube-system/{}", addon_job(&job.addon, &job.revision));
     let failed = jobs.iter().find_map(|existing| match &existing.job.state {
         ChildJobState::Failed(why) if existing.job.is_current(&desired) => {

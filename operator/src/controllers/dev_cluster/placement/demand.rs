@@ -1,27 +1,32 @@
 //! Counts what the clusters of each host have and are about to get.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ipnet::Ipv4Net;
 use kube::ResourceExt;
 use kube::core::DeserializeGuard;
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{DevCluster, DevMachine, HypervisorHost, MachineResources, MachineSize, NodePool};
+use seedbed_crds::{
+    ClusterSnapshot, DevCluster, DevMachine, HypervisorHost, MachineResources, MachineSize, NodePool,
+};
 use seedbed_planner::capacity::{Claim, ResourceRequest, Usage};
 use seedbed_planner::placement::{self, Host, Labels, NewCluster, Placement};
 
 use crate::cache::ObjectCaches;
 use crate::capabilities;
-use crate::hosts::capacity::{claim, reported_capacity, resource_request};
+use crate::hosts::capacity::{claim, held, reported_capacity, resource_request, snapshot_claim};
+use crate::kube_ext::metadata;
+use crate::resources::cluster::is_hibernated;
 use crate::resources::conditions::HasConditions;
-use crate::resources::machine;
+use crate::resources::{machine, snapshot};
 
 /// The cached objects, without copies: each placement reads all of them.
 pub struct Objects {
     clusters: Vec<Arc<DeserializeGuard<DevCluster>>>,
     pools: Vec<Arc<DeserializeGuard<NodePool>>>,
     machines: Vec<Arc<DeserializeGuard<DevMachine>>>,
+    snapshots: Vec<Arc<DeserializeGuard<ClusterSnapshot>>>,
 }
 
 /// What the clusters of one host have, and are about to get.
@@ -41,6 +46,7 @@ impl Objects {
             clusters: caches.clusters.state(),
             pools: caches.pools.state(),
             machines: caches.machines.state(),
+            snapshots: caches.snapshots.state(),
         }
     }
 
@@ -57,6 +63,8 @@ impl Objects {
             let group = (pool.metadata.name.as_deref(), &pool.spec.machine, pool.spec.replicas);
             pools.entry((namespace(pool), pool.spec.cluster_ref.name.as_str())).or_default().push(group);
         }
+        let hibernated = readable(&self.clusters).filter(|other| is_hibernated(other));
+        let hibernated: BTreeSet<_> = hibernated.filter_map(|other| other.metadata.uid.as_deref()).collect();
         let mut demands: BTreeMap<String, Demand<'_>> = BTreeMap::new();
         let mut allocated: BTreeMap<_, i32> = BTreeMap::new();
         for found in readable(&self.machines).filter(|found| machine::is_allocated(found)) {
@@ -64,7 +72,13 @@ impl Objects {
             let pool = spec.pool_ref.as_ref().map(|pool| pool.name.as_str());
             *allocated.entry((namespace(found), spec.cluster_ref.name.as_str(), pool)).or_default() += 1;
             let demand = demands.entry(spec.host_ref.name.clone()).or_default();
-            demand.allocated.push(claim(found, &machine::current_size(found)));
+            let holds_memory = metadata::cluster_uid(found).is_none_or(|uid| !hibernated.contains(uid));
+            demand.allocated.push(held(claim(found, &machine::current_size(found)), holds_memory));
+        }
+        for found in readable(&self.snapshots) {
+            if let Some((host, bytes)) = snapshot::host(found).zip(snapshot::size_bytes(found)) {
+                demands.entry(host.to_owned()).or_default().allocated.push(snapshot_claim(bytes));
+            }
         }
         let missing = |cluster: &DevCluster| -> Vec<ResourceRequest> {
             let (namespace, name) =
@@ -82,7 +96,7 @@ impl Objects {
             let Some(host) = host_of(other) else { continue };
             let demand = demands.entry(host).or_default();
             demand.node_cidrs.push(node_cidr(other));
-            if other.metadata.deletion_timestamp.is_none() {
+            if other.metadata.deletion_timestamp.is_none() && !is_hibernated(other) {
                 let namespace = namespace(other);
                 demand.waiting.extend(missing(other).into_iter().map(|request| Claim { namespace, request }));
             }

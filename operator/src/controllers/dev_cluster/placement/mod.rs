@@ -21,6 +21,7 @@ use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::decision::RETRY_INTERVAL;
+use crate::resources::snapshot;
 use crate::runtime::jitter;
 
 /// How long a cluster waits for its pools if several hosts could take it. `kubectl apply` and Argo CD create one object after the
@@ -45,6 +46,19 @@ pub async fn reconcile(
                 .write_throttled(api, cluster, status::build_paused(cluster, ctx.clock.now()))
                 .await?;
             return Ok(Some(Action::await_change()));
+        }
+        None if let Some(source) = &cluster.spec.source => {
+            let name = &source.snapshot_ref.name;
+            let found = ctx.caches.snapshot(&metadata::namespace(cluster), name);
+            let host = found.as_ref().and_then(snapshot::host).map(str::to_owned);
+            let message = match (&found, &host) {
+                (_, Some(host)) => format!("host {host} has ClusterSnapshot {name}"),
+                (Some(_), None) => format!("waiting until ClusterSnapshot {name} has a host"),
+                (None, None) => {
+                    format!("spec.source: no ClusterSnapshot named {name} exists in this namespace")
+                }
+            };
+            Placement { host, message, has_alternatives: false }
         }
         None => match choose(cluster, ctx).await? {
             Ok(placement) => placement,

@@ -202,6 +202,12 @@ pub fn version_drift(scope: &ClusterScope, assessment: &Assessment) -> Condition
                 "spec.version is {desired}, and ClusterUpgrade {name} was cancelled: revert spec.version, or delete the ClusterUpgrade to retry"
             ),
         ),
+        Some(VersionDecision::Restored(running)) => drifts(
+            Reason::Restored,
+            format!(
+                "spec.version is {desired}, and a ClusterRestore has returned the cluster to {running}: set spec.version to {running}, or create a ClusterUpgrade"
+            ),
+        ),
         Some(VersionDecision::NoUpgradePath(why)) => {
             drifts(Reason::NoUpgradePath, format!("spec.version is {desired}: {why}"))
         }

@@ -11,7 +11,8 @@ use kube::ResourceExt;
 use machines::{control_plane, initialization, up_to_date, version_drift, worker_nodes};
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
-    ControlPlaneStatus, DevCluster, DevClusterStatus, DevMachine, MachineRole, NetworkStatus,
+    ControlPlaneStatus, DevCluster, DevClusterStatus, DevMachine, HibernationStage, HibernationStatus,
+    MachineRole, NetworkStatus,
 };
 use seedbed_planner::cluster::{Assessment, ClusterObservation, Decision, Effect};
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
@@ -19,7 +20,7 @@ use seedbed_planner::decision::Wait;
 use seedbed_planner::health_check::HealthCheckResult;
 use seedbed_planner::machine::Outage;
 use seedbed_planner::placement::Placement;
-use seedbed_planner::{ipam, names};
+use seedbed_planner::{hibernation, ipam, names};
 use workloads::{dns, network_policy, workloads};
 
 use super::addons::{self, ObservedAddons};
@@ -29,6 +30,7 @@ use crate::cluster_state::access::api_server_address;
 use crate::cluster_state::secrets;
 use crate::kube_ext::metadata;
 use crate::render::shared_endpoint;
+use crate::resources::conditions::HasConditions;
 use crate::resources::{machine, timing_profile, worker_version};
 
 pub struct StatusInput<'a> {
@@ -65,13 +67,18 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
         version_drift(scope, assessment),
     ];
     updates.extend(host_selected(cluster));
+    updates.extend(scope.missing_approval.iter().map(|how| {
+        let message = format!("to commit the upgrade, {how}");
+        ConditionUpdate::new(condition::UPGRADE_APPROVED, false, Reason::WaitingForApproval, message)
+    }));
     if let (HealthCheckResult::Blocked(why), None) = (&assessment.health, &assessment.recovery) {
         explain_unhealthy_machines(&mut updates, why);
     }
     updates.extend(addons::condition(scope, addons, observed.upgrade_before_addons(assessment)));
     updates.extend(observed.initialized.then(|| up_to_date(scope, observed)));
     updates.extend(workloads(scope).filter(|_| initialized));
-    let summary = summary(decision, &updates, initialized);
+    let (summary, hibernation) =
+        until_awake(summary(decision, &updates, initialized), old.hibernation.clone(), now);
     let summary_conditions = summary_conditions(&summary, &updates);
     updates.extend(summary_conditions);
     let generation = cluster.metadata.generation;
@@ -83,10 +90,16 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     let last = if is_unreadable { old.clone() } else { DevClusterStatus::default() };
     // Until then, `spec.hostRef` can be corrected.
     let is_on_host = scope.stored.is_some() || initialized || **decision == Decision::Run(Effect::Allocate);
+    let conditions = conditions::merge_conditions(&old.conditions, updates, generation, now);
+    let ready_since = conditions.iter().find(|c| c.type_ == condition::READY && c.status == "True");
     DevClusterStatus {
+        hibernation,
+        expires_at: old.expires_at,
+        expiry_warned_at: old.expiry_warned_at,
+        ready_at: old.ready_at.or_else(|| ready_since.map(|ready| ready.last_transition_time.clone())),
         host: old.host.or_else(|| cluster.host().filter(|_| is_on_host).map(str::to_owned)),
         observed_generation: generation,
-        conditions: conditions::merge_conditions(&old.conditions, updates, generation, now),
+        conditions,
         phase: Some(phase(&summary, initialized).to_owned()),
         version: scope.view.api_version.known().cloned().or(old.version),
         control_plane_endpoint: address
@@ -121,6 +134,57 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     }
 }
 
+/// Returns the summary and the progress of hibernation. The latter ends when a cluster that wakes has a summary that counts.
+fn until_awake(
+    own: ReadySummary,
+    old: Option<HibernationStatus>,
+    now: Timestamp,
+) -> (ReadySummary, Option<HibernationStatus>) {
+    match &old {
+        Some(HibernationStatus { stage: HibernationStage::Waking, since }) => {
+            hibernation::while_waking(&own, now.duration_since(since.0))
+                .map_or((own, None), |waking| (waking, old))
+        }
+        // The cluster is paused, or does not hibernate.
+        _ => (own, old),
+    }
+}
+
+/// Returns the status of a cluster in this stage of hibernation.
+pub fn build_hibernation(
+    cluster: &DevCluster,
+    stage: HibernationStage,
+    summary: &ReadySummary,
+    now: Timestamp,
+) -> DevClusterStatus {
+    let mut status = with_summary(cluster, summary, now);
+    let since = status.hibernation.take().filter(|old| old.stage == stage).map_or(Time(now), |old| old.since);
+    let parts = [
+        condition::CONTROL_PLANE_READY,
+        condition::WORKERS_READY,
+        condition::DNS_READY,
+        condition::ADDONS_READY,
+    ];
+    let parts = parts.into_iter().filter(|type_| cluster.condition(type_).is_some());
+    let updates =
+        parts.map(|type_| ConditionUpdate::new(type_, false, Reason::Hibernated, "the cluster hibernates"));
+    for machine in &mut status.control_planes {
+        machine.ready = false;
+    }
+    DevClusterStatus {
+        conditions: conditions::update_conditions(
+            &status.conditions,
+            updates.collect(),
+            cluster.metadata.generation,
+            now,
+        ),
+        hibernation: Some(HibernationStatus { stage, since }),
+        ready_nodes: Some(0),
+        nodes_summary: status.desired_nodes.map(|desired| format!("0/{desired}")),
+        ..status
+    }
+}
+
 /// Adds why unhealthy machines are not replaced to the conditions that report them.
 fn explain_unhealthy_machines(updates: &mut [ConditionUpdate], why: &str) {
     let of_nodes = [condition::CONTROL_PLANE_READY, condition::WORKERS_READY];
@@ -133,7 +197,8 @@ fn control_plane_status(scope: &ClusterScope, machine: &DevMachine) -> ControlPl
     let name = metadata::name(machine);
     let allocated = scope.allocations().and_then(|all| all.machine(&name, &metadata::uid(machine)));
     // The node is newer than the status of its machine, but unknown while the cluster's API does not respond.
-    let node = scope.view.nodes.known().into_iter().flatten().find(|node| node.name_any() == name);
+    let node =
+        scope.view.nodes.known().into_iter().flatten().find(|node| node.name_any() == machine.node_name());
     let version = node.map(|node| nodes::kubelet_version(node)).filter(|version| !version.is_empty());
     ControlPlaneStatus {
         address: allocated.map(|allocated| allocated.ip.to_string()),
@@ -193,7 +258,9 @@ fn summary(decision: &Decision, updates: &[ConditionUpdate], initialized: bool) 
         Decision::Wait(wait) if [Reason::Paused, Reason::EtcdQuorumLost].contains(&wait.reason) => {
             ReadySummary::Degraded(wait.reason, wait.message.clone())
         }
-        Decision::Wait(wait) if wait.reason == Reason::RecoveringEtcd => {
+        Decision::Wait(wait)
+            if [Reason::RecoveringEtcd, Reason::Restoring, Reason::TakingSnapshot].contains(&wait.reason) =>
+        {
             ReadySummary::Progressing(wait.reason, wait.message.clone())
         }
         Decision::Wait(wait) => ReadySummary::Unknown(wait.reason, wait.message.clone()),
@@ -255,6 +322,7 @@ fn phase(summary: &ReadySummary, initialized: bool) -> &'static str {
     match summary {
         ReadySummary::Progressing(Reason::Deleting, _) => "Deleting",
         ReadySummary::Progressing(Reason::RecoveringEtcd, _) => "Recovering",
+        ReadySummary::Progressing(Reason::Hibernating | Reason::Waking, _) => summary.phase(),
         ReadySummary::Progressing(..) if !initialized => "Provisioning",
         other => other.phase(),
     }
@@ -291,10 +359,12 @@ mod tests {
         }))
         .unwrap();
         ClusterScope {
+            missing_approval: None,
             pod_problems: super::super::pod_problems::PodProblems::default(),
             cluster: new_cluster(),
             host: Some((new_host(), hypervisor)),
             stored: None,
+            source: None,
             allocations_problem: None,
             config: None,
             machines: vec![joined_machine("ControlPlane", ready, reason)],
@@ -317,6 +387,9 @@ mod tests {
             spec: Ok(Vec::new()),
             host: Observed::Known(()),
             allocations: AllocationState::Stored,
+            source_problem: None,
+            missing_from_source: Vec::new(),
+            restore: None,
             cidr_conflict: false,
             pki: true,
             secret_owners: true,
@@ -413,7 +486,7 @@ mod tests {
         let mut deleting = scope("True", "AsExpected");
         deleting.cluster.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
         let status = build_deletion(&deleting.cluster, "deleting the machines", Timestamp::UNIX_EPOCH);
-        assert_phases([
+        assert_phases(vec![
             ("creating", with(new), Kstatus::InProgress),
             ("ready", with(complete()), Kstatus::Current),
             (

@@ -32,6 +32,7 @@ pub(super) fn is_creation(call: &Call) -> bool {
         | Verb::ResizeDomain
         | Verb::SetLink
         | Verb::CreateSnapshot
+        | Verb::CopyDisks
         | Verb::CommitSnapshot
         | Verb::RevertToSnapshot
         | Verb::Host

@@ -44,6 +44,7 @@ pub(crate) fn order_violation(call: &Call, contents: &Inventory) -> Option<Strin
         | Verb::ResizeDomain
         | Verb::SetLink
         | Verb::CreateSnapshot
+        | Verb::CopyDisks
         | Verb::CommitSnapshot
         | Verb::RevertToSnapshot
         | Verb::Host

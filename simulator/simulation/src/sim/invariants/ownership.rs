@@ -19,6 +19,7 @@ pub(crate) fn foreign_object(call: &Call, contents: &Inventory) -> Option<String
         | Verb::AttachDisk
         | Verb::DetachDisk
         | Verb::CreateSnapshot
+        | Verb::CopyDisks
         | Verb::CommitSnapshot
         | Verb::RevertToSnapshot => {
             let found = contents.domains.iter().find(|d| d.name == call.object)?;

@@ -105,6 +105,7 @@ impl InvariantChecker {
             | Verb::ResizeDomain
             | Verb::SetLink
             | Verb::CreateSnapshot
+            | Verb::CopyDisks
             | Verb::CommitSnapshot
             | Verb::Host
             | Verb::Inventory

@@ -30,7 +30,7 @@ impl Session {
         }
         self.share_image(&disk.volume)?;
         let image = format!("{IMAGES_DIR}/{}", disk.volume);
-        self.run_in_container(name, domain, include_str!("attach.sh"), &[&image, &disk.serial])?;
+        self.run_in_guest(name, domain, include_str!("attach.sh"), &[&image, &disk.serial])?;
         attached.push((disk.serial.clone(), disk.volume.clone()));
         self.set_container_disks(domain, &attached)
     }
@@ -51,7 +51,7 @@ impl Session {
         if attached.len() == before {
             return Ok(());
         }
-        self.run_in_container(name, domain, r#"rm -f "/dev/disk/by-id/virtio-$1""#, &[serial])?;
+        self.run_in_guest(name, domain, r#"rm -f "/dev/disk/by-id/virtio-$1""#, &[serial])?;
         self.set_container_disks(domain, &attached)
     }
 

@@ -1,7 +1,6 @@
 //! What libvirt's LXC driver lacks for container machines to behave like virtual machines: snapshots, files that are attached to a running
 //! container, the guest agent, and cloud-init's volume.
 
-mod commands;
 mod console;
 mod definition;
 mod hotplug;

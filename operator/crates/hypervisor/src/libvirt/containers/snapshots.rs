@@ -1,11 +1,10 @@
 //! Snapshots of container machines, which are copies of the root volume.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use virt::domain::Domain;
 use virt::storage_vol::StorageVol;
 
-use super::commands::COMMAND_TIMEOUT;
 use crate::libvirt::session::Session;
 use crate::libvirt::xml::DomainXml;
 use crate::{HypervisorError, PowerState, VolumeFormat};
@@ -31,19 +30,12 @@ impl Session {
         if self.power(domain)? == PowerState::Off {
             return copy();
         }
-        let tries = (MAX_FREEZE.as_millis() / 100).to_string();
-        let pid = self.start_in_container(name, domain, include_str!("freeze.sh"), &[&tries])?;
-        let copied = self
-            .run_in_container(name, domain, "until [ -e /run/seedbed/frozen ]; do sleep 0.05; done", &[])
-            .and_then(|()| copy());
-        let thawed = self
-            .run_in_container(name, domain, ": >/run/seedbed/thaw", &[])
-            .and_then(|()| self.wait_in_container(name, domain, &pid, Instant::now() + COMMAND_TIMEOUT));
-        if copied.is_ok() && thawed.is_err() {
+        let frozen = self.while_frozen(&[(name, domain)], MAX_FREEZE, copy);
+        if frozen.is_err() {
             // The machine may have written to its disk during the copy.
             self.remove_copy(&pool, &snapshot)?;
         }
-        copied.and(thawed)
+        frozen
     }
 
     /// Deletes the snapshot. There is nothing to merge, because the machine writes to its root volume.

@@ -21,7 +21,7 @@ pub(crate) use metadata::{
 pub(crate) use network::{NetworkXml, parse_network, render_network, render_reservation};
 pub(crate) use pool::{pool_path, render_pool};
 pub(crate) use size::resized;
-pub(crate) use volume::render_volume;
+pub(crate) use volume::{VolumeXml, parse_volume, render_backup, render_volume};
 
 #[cfg(test)]
 mod tests {

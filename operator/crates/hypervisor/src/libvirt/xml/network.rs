@@ -41,7 +41,11 @@ pub(crate) fn render_network(spec: &NetworkSpec) -> Result<String, XmlError> {
     Element::new("network")
         .child(Element::new("name").text(&spec.name))
         .child(metadata(&spec.owner, None))
-        .child(Element::new("forward").attribute("mode", "nat"))
+        .child(match &spec.routed_through {
+            // Without a device, libvirt would also forward between the networks of different clusters.
+            Some(interface) => Element::new("forward").attribute("mode", "route").attribute("dev", interface),
+            None => Element::new("forward").attribute("mode", "nat"),
+        })
         .child(
             // With STP, a new port forwards nothing for four seconds, so that a machine's first DHCP request
             // would be lost. The bridge has no loops.
@@ -137,6 +141,7 @@ mod tests {
             bridge: "sb-1".to_owned(),
             cidr: "10.64.3.0/24".parse().unwrap(),
             dns_domain: "demo.default.seedbed".to_owned(),
+            routed_through: None,
             wildcard_domains: vec![WildcardDomain {
                 is_exact: false,
                 name: "demo.default.seedbed.test".to_owned(),
@@ -162,6 +167,14 @@ mod tests {
     fn host_has_the_first_address() {
         let xml = render_network(&spec()).unwrap();
         assert!(xml.contains("<ip address='10.64.3.1' prefix='24'>"), "{xml}");
+    }
+
+    #[test]
+    fn routed_network_forwards_only_through_its_interface() {
+        let xml = render_network(&NetworkSpec { routed_through: Some("eth1".to_owned()), ..spec() }).unwrap();
+        let root = Element::parse(&xml).unwrap();
+        let forward = root.get("forward").unwrap();
+        assert_eq!((forward.value("mode"), forward.value("dev")), (Some("route"), Some("eth1")));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Renders volumes.
+//! Renders and parses volumes, and renders the backup jobs that fill them.
 
 use super::element::{Element, XmlError};
 use crate::VolumeFormat;
@@ -22,6 +22,37 @@ pub(crate) fn render_volume(
                 .child(kind(VolumeFormat::Qcow2))
         }));
     volume.render()
+}
+
+pub(crate) struct VolumeXml {
+    /// Whether libvirt treats the content as plain bytes.
+    pub is_raw: bool,
+    /// The name of the file below an overlay.
+    pub backing: Option<String>,
+}
+
+pub(crate) fn parse_volume(xml: &str) -> Result<VolumeXml, XmlError> {
+    let root = Element::parse(xml)?;
+    let format = root.get("target").and_then(|target| target.get("format")?.value("type"));
+    let backing =
+        root.get("backingStore").and_then(|store| store.get("path")?.text.trim().rsplit('/').next());
+    Ok(VolumeXml {
+        is_raw: matches!(format, None | Some("raw" | "iso")),
+        backing: backing.map(str::to_owned),
+    })
+}
+
+/// Renders a backup of disks, such as `vda`, to the paths of existing qcow2 volumes.
+pub(crate) fn render_backup(targets: &[(&str, String)]) -> Result<String, XmlError> {
+    let disk = |(name, path): &(&str, String)| {
+        Element::new("disk")
+            .attribute("name", name)
+            .attribute("backup", "yes")
+            .attribute("type", "file")
+            .child(Element::new("target").attribute("file", path))
+            .child(Element::new("driver").attribute("type", format_name(VolumeFormat::Qcow2)))
+    };
+    Element::new("domainbackup").child(Element::new("disks").children(targets.iter().map(disk))).render()
 }
 
 /// Returns libvirt's name of the format.

@@ -170,9 +170,28 @@ impl UpgradeState {
                 RollbackCause::StepFailed
                 | RollbackCause::SoakFailed
                 | RollbackCause::FailedAfterCommit
+                | RollbackCause::ClusterRestored
                 | RollbackCause::Other(_),
             ) => Outcome::RolledBack,
         })
+    }
+
+    /// Returns the end of an upgrade whose cluster a restore is about to replace. Nothing has to be undone.
+    #[must_use]
+    pub fn give_way_to(&self, restore: &str, now: Timestamp) -> Self {
+        let mut next = self.clone();
+        for step in next.steps.iter_mut().filter(|step| step.state != State::Planned) {
+            step.state = State::RolledBack;
+        }
+        next.transitions += 1;
+        next.rollback = Some(UpgradeRollback {
+            cause: RollbackCause::ClusterRestored,
+            message: format!("the upgrade was stalled and has ended for ClusterRestore {restore}"),
+            since: k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(now),
+            writes_lost_since: None,
+            reverted_disks: Vec::new(),
+        });
+        next
     }
 
     /// Returns the first value that only a later version of the operator knows.

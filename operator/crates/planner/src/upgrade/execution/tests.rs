@@ -244,6 +244,7 @@ impl Trial {
             Effect::Evict => _ = self.guests.pods.remove(name),
             Effect::Uncordon => assert!(self.guests.cordoned.remove(name)),
             Effect::AcquireLock
+            | Effect::KeepSnapshot
             | Effect::CreateCheckJob
             | Effect::DeleteCheckJobs
             | Effect::ReleaseLock

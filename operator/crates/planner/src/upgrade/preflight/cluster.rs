@@ -32,6 +32,12 @@ pub(super) fn paused(input: &PreflightInput, findings: &mut Findings) {
             format!("DevCluster {}", input.cluster),
             "spec.paused is true, which stops all changes: set it to false",
         );
+    } else if input.hibernates {
+        findings.error(
+            PreflightCheck::Paused,
+            format!("DevCluster {}", input.cluster),
+            "the cluster hibernates: wake it",
+        );
     }
 }
 

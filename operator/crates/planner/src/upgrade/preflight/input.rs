@@ -21,6 +21,7 @@ pub struct PreflightInput {
     /// The versions of etcd in both releases, or `None` if one of them is unknown.
     pub etcd: Option<(String, String)>,
     pub paused: bool,
+    pub hibernates: bool,
     /// Whether the cluster is Ready. The error says why it is not.
     pub ready: Observed<Result<(), String>>,
     /// Whether the cluster's add-ons are ready. The error says which is not.
@@ -222,6 +223,7 @@ pub mod tests {
             from: Observed::Known(Version::parse("v1.35.4").unwrap()),
             to: Version::parse("v1.36.3").unwrap(),
             paused: false,
+            hibernates: false,
             etcd: None,
             ready: Observed::Known(Ok(())),
             addons: Observed::Known(Ok(())),

@@ -1,31 +1,33 @@
-//! Runs short shell scripts in container machines.
+//! Runs short shell scripts in guests.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use virt::domain::Domain;
 
+use super::session::Session;
 use crate::HypervisorError;
-use crate::libvirt::session::Session;
 
 /// Time limit for short commands in a machine.
-pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Session {
     /// Runs a short shell script as root in the machine and waits until it ends.
-    pub fn run_in_container(
+    pub(super) fn run_in_guest(
         &self,
         name: &str,
         domain: &Domain,
         script: &str,
         arguments: &[&str],
     ) -> Result<(), HypervisorError> {
-        let pid = self.start_in_container(name, domain, script, arguments)?;
-        self.wait_in_container(name, domain, &pid, Instant::now() + COMMAND_TIMEOUT)
+        let pid = self.start_in_guest(name, domain, script, arguments)?;
+        self.wait_in_guest(name, domain, &pid, Instant::now() + COMMAND_TIMEOUT)
     }
 
-    pub fn start_in_container(
+    pub(super) fn start_in_guest(
         &self,
         name: &str,
         domain: &Domain,
@@ -42,7 +44,7 @@ impl Session {
         Ok(answer["pid"].clone())
     }
 
-    pub fn wait_in_container(
+    pub(super) fn wait_in_guest(
         &self,
         name: &str,
         domain: &Domain,
@@ -56,8 +58,12 @@ impl Session {
                 return match status["exitcode"].as_i64() {
                     Some(0) => Ok(()),
                     code => Err(self.operation_failed(format!(
-                        "a command in machine {name} ended with exit status {code:?}; its output (base64): {}",
-                        status["err-data"].as_str().unwrap_or("none")
+                        "a command in machine {name} ended with exit status {}: {}",
+                        code.unwrap_or(-1),
+                        String::from_utf8_lossy(
+                            &STANDARD.decode(status["err-data"].as_str().unwrap_or("")).unwrap_or_default()
+                        )
+                        .trim()
                     ))),
                 };
             }
@@ -77,7 +83,8 @@ impl Session {
         domain: &Domain,
         command: &Value,
     ) -> Result<Value, HypervisorError> {
-        let answer = self.container_agent(name, domain, &command.to_string(), COMMAND_TIMEOUT)?;
+        let answer =
+            (self.machine_type.agent_command)(self, name, domain, &command.to_string(), COMMAND_TIMEOUT)?;
         let answer: Value = serde_json::from_str(&answer).unwrap_or_default();
         Ok(answer["return"].clone())
     }

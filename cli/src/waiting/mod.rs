@@ -1,5 +1,7 @@
 //! Waits for conditions of objects, and shows what happens meanwhile.
 
+mod condition_log;
+
 use std::{
     collections::BTreeMap,
     fmt::Debug,
@@ -20,11 +22,12 @@ use seedbed_crds::{
     DevCluster, DevMachine, KubernetesRelease, NodePool,
     conditions::{Reason, condition},
 };
-use seedbed_seed::{Instance, OPERATOR_UNIT};
+use seedbed_planner::names::CLUSTER_LABEL;
+use seedbed_seed::OPERATOR_UNIT;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::condition_log::{ConditionLog, Line};
+use self::condition_log::{ConditionLog, Line};
 use crate::{
     console::Console,
     error::Error,
@@ -45,32 +48,22 @@ enum Change {
     Event(Box<Event>),
 }
 
-pub(super) struct Waiter<'a> {
-    pub(super) seed: &'a SeedCluster,
-    pub(super) instance: &'a Instance,
-    pub(super) minutes: u64,
-    pub(super) console: &'a Console,
+pub(crate) struct Waiter<'a> {
+    pub(crate) seed: &'a SeedCluster,
+    pub(crate) minutes: u64,
+    pub(crate) console: &'a Console,
 }
 
 impl Waiter<'_> {
     /// Waits until a cluster has the add-ons in its spec.
-    pub(super) async fn until_addons_run(&self, cluster: &Key) -> Result<(), Error> {
+    pub(crate) async fn until_addons_run(&self, cluster: &Key) -> Result<(), Error> {
         self.console.activity("addons", "installing them; you can use the cluster meanwhile");
         self.until(std::slice::from_ref(cluster), condition::ADDONS_READY).await
     }
 
     /// Waits until this condition is true for all expected objects. Fails if one is stalled, because it then needs action by the user.
-    pub(super) async fn until(&self, expected: &[Key], type_: &str) -> Result<(), Error> {
-        let events = self.watch(|event| {
-            if let watcher::Event::Apply(event) = event { Some(Change::Event(Box::new(event))) } else { None }
-        });
-        let mut changes = select_all([
-            self.watch(change_of::<KubernetesRelease>),
-            self.watch(change_of::<DevCluster>),
-            self.watch(change_of::<NodePool>),
-            self.watch(change_of::<DevMachine>),
-            events,
-        ]);
+    pub(crate) async fn until(&self, expected: &[Key], type_: &str) -> Result<(), Error> {
+        let mut changes = select_all(expected.iter().flat_map(|key| self.watches(key)));
         let started = Instant::now();
         let (mut objects, mut log, mut stalled_since) =
             (BTreeMap::new(), ConditionLog::default(), BTreeMap::new());
@@ -78,11 +71,16 @@ impl Waiter<'_> {
             check_stalled(expected, type_, &objects, &mut stalled_since)?;
             if started.elapsed().as_secs() > self.minutes.saturating_mul(60) {
                 let last = describe(expected, type_, &objects);
-                return Err(Error::NotReady {
-                    minutes: self.minutes,
-                    last,
-                    log: self.instance.log(OPERATOR_UNIT),
-                });
+                let more = self.seed.instance.as_ref().map_or(
+                    "`kubectl seedbed cluster describe`".to_owned(),
+                    |instance| {
+                        format!(
+                            "`kubectl seedbed cluster describe`, and its log {}",
+                            instance.log(OPERATOR_UNIT).display()
+                        )
+                    },
+                );
+                return Err(Error::NotReady { minutes: self.minutes, last, more });
             }
             let Ok(Some(change)) = timeout(Duration::from_secs(1), changes.next()).await else { continue };
             for Line { object, text, is_milestone } in apply(change, &mut objects, &mut log) {
@@ -96,15 +94,43 @@ impl Waiter<'_> {
         Ok(())
     }
 
-    /// Watches a kind. After an error, such as a restart of the API server, the watch begins again.
-    fn watch<K>(&self, convert: fn(watcher::Event<K>) -> Option<Change>) -> LocalBoxStream<'static, Change>
-    where
-        K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
-    {
-        let events =
-            watcher(Api::<K>::all(self.seed.client.clone()), watcher::Config::default()).default_backoff();
-        events.filter_map(move |event| ready(event.ok().and_then(convert))).boxed_local()
+    /// Watches an object, and for a cluster also its machines and the events.
+    fn watches(&self, key: &Key) -> Vec<LocalBoxStream<'static, Change>> {
+        let (client, namespace, all) =
+            (|| self.seed.client.clone(), &key.namespace, watcher::Config::default);
+        let by_name = all().fields(&format!("metadata.name={}", key.name));
+        let new_event = |event| {
+            if let watcher::Event::Apply(event) = event { Some(Change::Event(Box::new(event))) } else { None }
+        };
+        match key.kind.as_str() {
+            "KubernetesRelease" => vec![watch(Api::all(client()), by_name, change_of::<KubernetesRelease>)],
+            "NodePool" => vec![watch(Api::namespaced(client(), namespace), by_name, change_of::<NodePool>)],
+            _ => vec![
+                watch(Api::namespaced(client(), namespace), by_name, change_of::<DevCluster>),
+                watch(
+                    Api::namespaced(client(), namespace),
+                    all().labels(&format!("{CLUSTER_LABEL}={}", key.name)),
+                    change_of::<DevMachine>,
+                ),
+                watch(Api::namespaced(client(), namespace), all(), new_event),
+            ],
+        }
     }
+}
+
+/// After an error, such as a restart of the API server, the watch begins again.
+fn watch<K>(
+    api: Api<K>,
+    config: watcher::Config,
+    convert: fn(watcher::Event<K>) -> Option<Change>,
+) -> LocalBoxStream<'static, Change>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
+{
+    watcher(api, config)
+        .default_backoff()
+        .filter_map(move |event| ready(event.ok().and_then(convert)))
+        .boxed_local()
 }
 
 fn change_of<K: HasState>(event: watcher::Event<K>) -> Option<Change> {
@@ -129,7 +155,16 @@ fn apply(change: Change, objects: &mut BTreeMap<Key, State>, log: &mut Condition
             objects.remove(&key);
             log.remove(&key).into_iter().collect()
         }
-        Change::Event(event) => log.warning(&event).into_iter().collect(),
+        Change::Event(event) => {
+            let name = event.regarding.as_ref().and_then(|regarding| regarding.name.as_ref());
+            objects
+                .keys()
+                .any(|key| Some(&key.name) == name)
+                .then(|| log.warning(&event))
+                .flatten()
+                .into_iter()
+                .collect()
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The command `node`: halts, kills, suspends or isolates nodes, and brings them back.
+//! Halts, kills, suspends or isolates nodes, and brings them back.
 //!
 //! The command only changes the `DevMachine`. The operator does the rest.
 
@@ -11,10 +11,14 @@ use seedbed_planner::names::RESTART_ANNOTATION;
 use seedbed_seed::Outcome;
 use serde_json::{Value, json};
 
-use crate::{args::NodeCommand, console::Console, error::Error, objects::Key, seed_cluster::SeedCluster};
+use crate::{args::PowerCommand, console::Console, error::Error, objects::Key, seed_cluster::SeedCluster};
 
 /// Changes the spec of the node's machine, or requests a restart.
-pub(super) async fn node(seed: &SeedCluster, command: &NodeCommand, console: &Console) -> Result<(), Error> {
+pub(super) async fn change(
+    seed: &SeedCluster,
+    command: &PowerCommand,
+    console: &Console,
+) -> Result<(), Error> {
     let (step, name, change) = action(command);
     let (api, node) = (seed.api::<DevMachine>(), format!("{}/{name}", seed.namespace()));
     let Some(machine) = api.get_opt(name).await.map_err(seed.failed("read the machine"))? else {
@@ -39,16 +43,16 @@ enum Change {
 }
 
 /// Returns the past tense of the command, the name of its node, and its change.
-fn action(command: &NodeCommand) -> (&'static str, &str, Change) {
+fn action(command: &PowerCommand) -> (&'static str, &str, Change) {
     let (step, args, change) = match command {
-        NodeCommand::Halt(args) => ("halted", args, Change::Power(DesiredPowerState::Halted)),
-        NodeCommand::Start(args) => ("started", args, Change::Power(DesiredPowerState::Running)),
-        NodeCommand::Kill(args) => ("killed", args, Change::Restart("PowerCut")),
-        NodeCommand::Reboot(args) => ("rebooted", args, Change::Restart("Clean")),
-        NodeCommand::Suspend(args) => ("suspended", args, Change::Power(DesiredPowerState::Suspended)),
-        NodeCommand::Resume(args) => ("resumed", args, Change::Power(DesiredPowerState::Running)),
-        NodeCommand::Isolate(args) => ("isolated", args, Change::Network(NetworkConnection::Isolated)),
-        NodeCommand::Rejoin(args) => ("rejoined", args, Change::Network(NetworkConnection::Connected)),
+        PowerCommand::Halt(args) => ("halted", args, Change::Power(DesiredPowerState::Halted)),
+        PowerCommand::Start(args) => ("started", args, Change::Power(DesiredPowerState::Running)),
+        PowerCommand::Kill(args) => ("killed", args, Change::Restart("PowerCut")),
+        PowerCommand::Reboot(args) => ("rebooted", args, Change::Restart("Clean")),
+        PowerCommand::Suspend(args) => ("suspended", args, Change::Power(DesiredPowerState::Suspended)),
+        PowerCommand::Resume(args) => ("resumed", args, Change::Power(DesiredPowerState::Running)),
+        PowerCommand::Isolate(args) => ("isolated", args, Change::Network(NetworkConnection::Isolated)),
+        PowerCommand::Rejoin(args) => ("rejoined", args, Change::Network(NetworkConnection::Connected)),
     };
     (step, &args.name, change)
 }

@@ -1,0 +1,242 @@
+//! The commands and flags for clusters, their nodes and their upgrades.
+//!
+//! The values `CLUSTER`, `NODE` and `SNAPSHOT` are completed with the names of such objects.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand, ValueEnum};
+use seedbed_crds::CniType;
+use serde_json::Value;
+
+use super::snapshots::CloneArgs;
+use crate::{blueprint::parse_port, output::Format, releases::Wanted};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ClusterCommand {
+    /// Create a cluster, wait for it, and select its context.
+    Create(CreateArgs),
+    /// List the clusters.
+    #[command(visible_alias = "ls")]
+    List(OutputArgs),
+    /// Show a cluster with its pools, machines and upgrades, and what is wrong with it.
+    Describe {
+        /// Name of the `DevCluster`.
+        #[arg(value_name = "CLUSTER")]
+        name: String,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Delete a cluster with its pools and its data. Its snapshots stay.
+    #[command(visible_alias = "rm")]
+    Delete {
+        #[command(flatten)]
+        cluster: ClusterArgs,
+        /// Do not ask first.
+        #[arg(long, short)]
+        yes: bool,
+    },
+    /// Print the kubeconfig of a cluster's administrator.
+    Kubeconfig {
+        /// Name of the `DevCluster`.
+        #[arg(value_name = "CLUSTER")]
+        name: String,
+    },
+    /// Publish `spec.ports` of a cluster on this computer until you interrupt the command. An instance does not need it.
+    Forward {
+        /// Name of the `DevCluster`.
+        #[arg(value_name = "CLUSTER")]
+        name: String,
+    },
+    /// Create a copy of a cluster, with its workloads and volumes, in a network of its own.
+    Clone(CloneArgs),
+    /// Shut a cluster down, workers first. It keeps its data, and other clusters can use its memory.
+    Hibernate(ClusterArgs),
+    /// Start a hibernated cluster. If a schedule has shut it down, it runs until the schedule starts again.
+    Wake(ClusterArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ClusterArgs {
+    /// Name of the `DevCluster`.
+    #[arg(value_name = "CLUSTER")]
+    pub(crate) name: String,
+    /// How long to wait for the result, in minutes. With 0, the command does not wait.
+    #[arg(long, default_value_t = 15)]
+    pub(crate) timeout: u32,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct OutputArgs {
+    /// Print the objects instead.
+    #[arg(long = "output", short = 'o', value_name = "FORMAT")]
+    pub(crate) format: Option<Format>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CreateArgs {
+    /// Name of the cluster. Default: that in the file of --config.
+    #[arg(required_unless_present = "config")]
+    pub(crate) name: Option<String>,
+    /// The version of Kubernetes, such as 1.35 or 1.35.4. An instance gets one that it lacks. Default: the newest that the seed has.
+    #[arg(long)]
+    pub(crate) version: Option<Wanted>,
+    /// The number of workers. Default: none, and the control plane runs workloads.
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) workers: Option<u8>,
+    /// The number of control planes: 1, 3 or 5. Default: 1.
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) control_planes: Option<u8>,
+    /// The pod network. Default: bridge.
+    #[arg(long, ignore_case = true)]
+    pub(crate) cni: Option<Cni>,
+    /// An add-on besides the default ones: metallb, local-path-provisioner, metrics-server and traefik (may be repeated).
+    #[arg(long = "addon", value_name = "NAME", value_delimiter = ',')]
+    pub(crate) addons: Vec<String>,
+    /// Install only the add-ons of --addon.
+    #[arg(long)]
+    pub(crate) no_default_addons: bool,
+    /// Publish a port of a load balancer or a node on this computer, such as 8080:80 (may be repeated).
+    #[arg(long = "port", short, value_name = "[ADDRESS:]HOST_PORT:PORT", value_parser = parse_port)]
+    pub(crate) ports: Vec<Value>,
+    /// The processors of each machine. Default: 2.
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) cpus: Option<u8>,
+    /// The memory of each machine. Default: 3Gi.
+    #[arg(long, value_name = "SIZE")]
+    pub(crate) memory: Option<String>,
+    /// The disk of each machine. Default: 20Gi.
+    #[arg(long, value_name = "SIZE")]
+    pub(crate) disk: Option<String>,
+    /// The `HypervisorHost`. Default: the operator chooses.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) host: Option<String>,
+    /// A configuration file of kind or k3d, or - for standard input. Flags take precedence over it.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// Create the cluster although it lacks settings of that file.
+    #[arg(long, requires = "config")]
+    pub(crate) ignore_unsupported: bool,
+    /// Only check the objects. With -o yaml, print them for Git.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    /// How long to wait for the cluster, in minutes. With 0, the command does not wait.
+    #[arg(long, default_value_t = 45)]
+    pub(crate) timeout: u32,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum Cni {
+    Bridge,
+    Flannel,
+    Cilium,
+    Calico,
+    None,
+}
+
+impl From<Cni> for CniType {
+    fn from(cni: Cni) -> Self {
+        match cni {
+            Cni::Bridge => Self::Bridge,
+            Cni::Flannel => Self::Flannel,
+            Cni::Cilium => Self::Cilium,
+            Cni::Calico => Self::Calico,
+            Cni::None => Self::None,
+        }
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum UpgradeCommand {
+    /// Show the steps of an upgrade and what would stop it. Changes nothing in the cluster.
+    Plan {
+        #[command(flatten)]
+        upgrade: UpgradeArgs,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Set `spec.version` of a cluster, and follow its upgrade.
+    Start {
+        #[command(flatten)]
+        upgrade: UpgradeArgs,
+        /// How long to monitor the new control plane before the point of no return, such as 30s. Default: 5m.
+        #[arg(long, value_name = "DURATION")]
+        soak: Option<kube::core::Duration>,
+    },
+    /// Roll the upgrade of a cluster back, unless it has passed its point of no return.
+    Cancel(ClusterArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct UpgradeArgs {
+    /// Name of the `DevCluster`.
+    #[arg(value_name = "CLUSTER")]
+    pub(crate) name: String,
+    /// The version of Kubernetes, such as 1.36 or 1.36.3. An instance gets one that it lacks. Default: the newest that the seed has.
+    #[arg(long)]
+    pub(crate) version: Option<Wanted>,
+    /// How long to wait for the result, in minutes.
+    #[arg(long, default_value_t = 60)]
+    pub(crate) timeout: u32,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum NodeCommand {
+    /// Open a shell as root on a node, or run a command there. It needs no SSH key.
+    Shell {
+        #[command(flatten)]
+        node: NodeArgs,
+        /// A program with its arguments.
+        #[arg(last = true)]
+        command: Vec<String>,
+    },
+    /// Print the journal of a node.
+    Logs(LogsArgs),
+    /// Open the serial console of a virtual machine, with a shell as root. It works without the node's network and kubelet.
+    Console(NodeArgs),
+    #[command(flatten)]
+    Power(PowerCommand),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct LogsArgs {
+    #[command(flatten)]
+    pub(crate) node: NodeArgs,
+    /// Only this unit of systemd, such as kubelet or containerd (may be repeated).
+    #[arg(long = "unit", short, value_name = "UNIT")]
+    pub(crate) units: Vec<String>,
+    /// The number of lines.
+    #[arg(long, default_value_t = 200, value_name = "COUNT")]
+    pub(crate) tail: u32,
+    /// Keep printing new lines.
+    #[arg(long, short)]
+    pub(crate) follow: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
+pub(crate) enum PowerCommand {
+    /// Shut a node down. It stays off until you start it.
+    Halt(NodeArgs),
+    /// Start a halted node, or resume a suspended one.
+    Start(NodeArgs),
+    /// Cut the power of a node. The operator starts it again.
+    Kill(NodeArgs),
+    /// Shut a node down and start it again.
+    Reboot(NodeArgs),
+    /// Suspend a node. It keeps its memory.
+    Suspend(NodeArgs),
+    /// Resume a suspended node, or start a halted one.
+    Resume(NodeArgs),
+    /// Disconnect a node from its network. It keeps running.
+    Isolate(NodeArgs),
+    /// Connect an isolated node again.
+    Rejoin(NodeArgs),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Args)]
+pub(crate) struct NodeArgs {
+    /// Name of the `DevMachine`. Except in a clone, it is also the name of the node.
+    #[arg(value_name = "NODE")]
+    pub(crate) name: String,
+}

@@ -1,0 +1,87 @@
+//! The commands and flags for snapshots and clones.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use crate::output::Format;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SnapshotCommand {
+    /// Take a snapshot of a cluster, which keeps running.
+    Create {
+        /// Name of the `DevCluster`.
+        #[arg(value_name = "CLUSTER")]
+        cluster: String,
+        /// Name of the snapshot. Default: that of the cluster with the time.
+        name: Option<String>,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// List the snapshots.
+    #[command(visible_alias = "ls")]
+    List {
+        /// Print the objects instead.
+        #[arg(long, short, value_name = "FORMAT")]
+        output: Option<Format>,
+    },
+    /// Make a cluster what it was in a snapshot. Takes a snapshot of the present first, with which you can undo that.
+    Restore {
+        /// Name of the snapshot.
+        #[arg(value_name = "SNAPSHOT")]
+        name: String,
+        /// The cluster to restore, if it is a clone of the snapshot's cluster.
+        #[arg(long, value_name = "CLUSTER")]
+        cluster: Option<String>,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Delete snapshots. Their clusters and clones keep running.
+    #[command(visible_alias = "rm")]
+    Delete {
+        /// Names of the snapshots.
+        #[arg(required = true, value_name = "SNAPSHOT")]
+        names: Vec<String>,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Write a snapshot of the instance to a file, which contains the cluster's keys and all of its data.
+    Export {
+        /// Name of the snapshot.
+        #[arg(value_name = "SNAPSHOT")]
+        name: String,
+        /// The file, which must not exist. Default: NAME.tar.
+        file: Option<PathBuf>,
+    },
+    /// Verify the file of `snapshot export`, and add its snapshot to the instance.
+    Import {
+        /// The file. Import only files of people whom you trust: container machines run as root on this machine.
+        file: PathBuf,
+        /// Name of the snapshot. Default: that of the file without its extension.
+        name: Option<String>,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CloneArgs {
+    /// The cluster to copy, or snapshot/NAME.
+    #[arg(value_name = "CLUSTER")]
+    pub(crate) source: String,
+    /// Name of the new cluster.
+    pub(crate) name: String,
+    /// Keep the snapshot that the command takes, so that you can reset the clone to it.
+    #[arg(long)]
+    pub(crate) keep_snapshot: bool,
+    /// The address range of the clone's machines, as large as that of the source. Default: a free /24 of the host.
+    #[arg(long, value_name = "CIDR")]
+    pub(crate) node_cidr: Option<ipnet::Ipv4Net>,
+    #[command(flatten)]
+    pub(crate) wait: WaitArgs,
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct WaitArgs {
+    /// How long to wait for each result, in minutes.
+    #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) timeout: u32,
+}

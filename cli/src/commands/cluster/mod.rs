@@ -1,0 +1,63 @@
+//! The command `cluster`. It only writes objects: the operator does the rest, also if the command is interrupted.
+
+mod create;
+mod delete;
+mod describe;
+mod power;
+
+use seedbed_crds::{ClusterPowerState, DevCluster};
+
+use super::{publish_ports, snapshot, status};
+use crate::{
+    args::{ClusterCommand, OutputArgs, Target},
+    console::Console,
+    error::Error,
+    objects::Key,
+    seed_cluster::SeedCluster,
+};
+
+pub(super) async fn cluster(
+    target: &Target,
+    command: &ClusterCommand,
+    console: &Console,
+) -> Result<(), Error> {
+    let seed = || SeedCluster::select(target);
+    match command {
+        ClusterCommand::Create(args) => create::create(target, args, console).await,
+        ClusterCommand::List(output) => list(&seed().await?, *output, console).await,
+        ClusterCommand::Describe { name, output } => {
+            describe::describe(&seed().await?, name, *output, console).await
+        }
+        ClusterCommand::Delete { cluster, yes } => delete::delete(target, cluster, *yes, console).await,
+        ClusterCommand::Kubeconfig { name } => kubeconfig(&seed().await?, name, console).await,
+        ClusterCommand::Forward { name } => publish_ports::forward(&seed().await?, name, console).await,
+        ClusterCommand::Clone(args) => snapshot::clone(&seed().await?, args, console).await,
+        ClusterCommand::Hibernate(args) => {
+            power::set_power(&seed().await?, args, ClusterPowerState::Hibernated, console).await
+        }
+        ClusterCommand::Wake(args) => {
+            power::set_power(&seed().await?, args, ClusterPowerState::Running, console).await
+        }
+    }
+}
+
+async fn list(seed: &SeedCluster, output: OutputArgs, console: &Console) -> Result<(), Error> {
+    if let Some(format) = output.format {
+        return console.print_objects(format, &seed.list::<DevCluster>().await?);
+    }
+    match status::table::<DevCluster>(seed, false).await? {
+        Some(table) => console.print(&table),
+        None => console.print_error("No clusters. Create one with `kubectl seedbed cluster create NAME`."),
+    }
+    Ok(())
+}
+
+async fn kubeconfig(seed: &SeedCluster, name: &str, console: &Console) -> Result<(), Error> {
+    let cluster: DevCluster = seed.get(name).await?;
+    let text = seed.kubeconfig(&cluster).await?.ok_or_else(|| Error::Unfinished {
+        object: Key::of(&cluster).for_kubectl(),
+        message: format!("it has no kubeconfig yet; `kubectl seedbed cluster describe {name}` says why"),
+    })?;
+    console.print(text.trim_end());
+    Ok(())
+}

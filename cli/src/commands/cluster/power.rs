@@ -1,0 +1,127 @@
+//! The commands `cluster hibernate` and `cluster wake`.
+
+use std::time::{Duration, Instant};
+
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{Patch, PatchParams};
+use seedbed_crds::{
+    ClusterPowerState, Condition, DevCluster, HibernationStage,
+    conditions::{Reason, condition},
+};
+use seedbed_planner::names::WOKEN_ANNOTATION;
+use serde_json::{Value, json};
+
+use crate::{args::ClusterArgs, console::Console, error::Error, seed_cluster::SeedCluster};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(super) async fn set_power(
+    seed: &SeedCluster,
+    args: &ClusterArgs,
+    wanted: ClusterPowerState,
+    console: &Console,
+) -> Result<(), Error> {
+    let (api, name) = (seed.api::<DevCluster>(), format!("{}/{}", seed.namespace(), args.name));
+    let mut cluster: DevCluster = seed.get(&args.name).await?;
+    if cluster.spec.paused {
+        return Err(Error::unexpected(
+            format!("DevCluster {name}"),
+            "spec.paused, and changed nothing",
+            "a cluster that is not paused",
+        ));
+    }
+    if let Some(patch) = patch(&cluster, wanted, Timestamp::now()) {
+        cluster = api
+            .patch(&args.name, &PatchParams::default(), &Patch::Merge(patch))
+            .await
+            .map_err(seed.failed("change the cluster"))?;
+    }
+    if args.timeout == 0 {
+        console.print_step("requested", &name);
+        return Ok(());
+    }
+    console.go_live();
+    let (deadline, mut shown) = (Instant::now() + Duration::from_mins(args.timeout.into()), String::new());
+    loop {
+        let (is_done, state) = progress(&cluster, wanted);
+        if is_done {
+            console.print_step(
+                if wanted == ClusterPowerState::Running { "awake" } else { "hibernated" },
+                &format!("{name}{state}"),
+            );
+            return Ok(());
+        }
+        if Instant::now() > deadline {
+            let found = format!("after {} min: {state}", args.timeout);
+            return Err(Error::unexpected(
+                format!("DevCluster {name}"),
+                found,
+                format!("{wanted:?}; the operator keeps trying"),
+            ));
+        }
+        if state != shown && !state.is_empty() {
+            console.print_step("waiting", &state);
+            shown = state;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        cluster = api.get(&args.name).await.map_err(seed.failed("read the cluster"))?;
+    }
+}
+
+/// Returns the change that asks for this state; none if the cluster has asked for it.
+fn patch(cluster: &DevCluster, wanted: ClusterPowerState, now: Timestamp) -> Option<Value> {
+    let mut patch = json!({});
+    if cluster.spec.power_state.unwrap_or(ClusterPowerState::Running) != wanted {
+        patch["spec"]["powerState"] = json!(wanted);
+    }
+    if wanted == ClusterPowerState::Running && cluster.spec.hibernation.is_some() {
+        patch["metadata"]["annotations"][WOKEN_ANNOTATION] = json!(now.strftime("%FT%TZ").to_string());
+    }
+    Some(patch).filter(|patch| *patch != json!({}))
+}
+
+/// Returns whether the cluster has reached the state, and what the user has to know about it.
+fn progress(cluster: &DevCluster, wanted: ClusterPowerState) -> (bool, String) {
+    let Some(status) =
+        cluster.status.as_ref().filter(|status| status.observed_generation == cluster.metadata.generation)
+    else {
+        return (false, String::new());
+    };
+    let find = |type_: &str| status.conditions.iter().find(|found| found.type_ == type_);
+    let text = |found: &Condition| format!("{}: {}", found.reason, found.message);
+    let missing = find(condition::READY).filter(|ready| ready.status != "True");
+    match (wanted, status.hibernation.as_ref().map(|hibernation| hibernation.stage)) {
+        (ClusterPowerState::Hibernated, Some(HibernationStage::Hibernated)) => (true, String::new()),
+        (ClusterPowerState::Hibernated, None) => {
+            (false, "an upgrade or a restore of the cluster has to end first".to_owned())
+        }
+        (ClusterPowerState::Running, None) => {
+            (true, missing.map(|ready| format!(", but not Ready. {}", text(ready))).unwrap_or_default())
+        }
+        // An annotation does not change the generation, so this reason is from before.
+        (_, Some(_)) => (
+            false,
+            missing.filter(|ready| ready.reason != Reason::Hibernated.as_str()).map(text).unwrap_or_default(),
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waking_in_the_night_leaves_the_spec_alone() {
+        let mut cluster: DevCluster =
+            serde_saphyr::from_str(crate::bundled::SAMPLE.split("---").next().unwrap()).unwrap();
+        let wake = |cluster: &DevCluster| patch(cluster, ClusterPowerState::Running, Timestamp::UNIX_EPOCH);
+        assert_eq!(wake(&cluster), None);
+        cluster.spec.hibernation = Some(seedbed_crds::Hibernation { schedules: Vec::new() });
+        assert_eq!(
+            wake(&cluster),
+            Some(json!({"metadata": {"annotations": {WOKEN_ANNOTATION: "1970-01-01T00:00:00Z"}}}))
+        );
+        cluster.spec.power_state = Some(ClusterPowerState::Hibernated);
+        assert_eq!(wake(&cluster).unwrap()["spec"], json!({"powerState": "Running"}));
+    }
+}

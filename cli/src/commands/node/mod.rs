@@ -1,0 +1,49 @@
+//! The command `node`.
+
+mod access;
+mod pod;
+mod power;
+
+use std::process::ExitCode;
+
+pub(super) use self::access::Node;
+use crate::{
+    args::{LogsArgs, NodeCommand},
+    console::Console,
+    error::Error,
+    seed_cluster::SeedCluster,
+};
+
+pub(super) async fn node(
+    seed: &SeedCluster,
+    command: &NodeCommand,
+    console: &Console,
+) -> Result<ExitCode, Error> {
+    match command {
+        NodeCommand::Shell { node, command } => {
+            let shell = ["bash".to_owned(), "--login".to_owned()];
+            Node::find(seed, &node.name)
+                .await?
+                .attach(if command.is_empty() { &shell } else { command }, !command.is_empty())
+                .await
+        }
+        NodeCommand::Logs(args) => {
+            let node = Node::find(seed, &args.node.name).await?;
+            if args.follow || node.is_container() {
+                return node.attach(&journalctl(args), !args.follow).await;
+            }
+            console.print(node.output(&journalctl(args)).await?.trim_end());
+            Ok(ExitCode::SUCCESS)
+        }
+        NodeCommand::Console(args) => Node::find(seed, &args.name).await?.console(console).await,
+        NodeCommand::Power(command) => {
+            power::change(seed, command, console).await.map(|()| ExitCode::SUCCESS)
+        }
+    }
+}
+
+fn journalctl(args: &LogsArgs) -> Vec<String> {
+    let fixed = ["journalctl".to_owned(), "--no-pager".to_owned(), format!("--lines={}", args.tail)];
+    let units = args.units.iter().map(|unit| format!("--unit={unit}"));
+    fixed.into_iter().chain(units).chain(args.follow.then(|| "--follow".to_owned())).collect()
+}

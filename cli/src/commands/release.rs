@@ -1,0 +1,172 @@
+//! The command `release`: builds, serves and lists releases and the images of add-ons, for a seed cluster that runs elsewhere.
+
+use std::{
+    fs::File,
+    io::{self, Read as _},
+    net::SocketAddr,
+    path::Path,
+};
+
+use axum::{
+    Router,
+    body::Body,
+    extract::{self, State},
+    response::{IntoResponse as _, Response},
+    routing::get,
+};
+use http::{StatusCode, header};
+use seedbed_seed::{installed_registry, remote::ReleaseStore};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::{
+    net::TcpListener,
+    signal::unix::{SignalKind, signal},
+};
+
+use super::serve_registry;
+use crate::{
+    args::{ListFormat, ReleaseCommand},
+    bundled,
+    console::Console,
+    error::Error,
+    objects,
+    script::{self, run_recipe},
+};
+
+const CHUNK_BYTES: u64 = 1 << 20;
+
+pub(super) async fn release(
+    instance: &seedbed_seed::Instance,
+    command: &ReleaseCommand,
+    console: &Console,
+) -> Result<(), Error> {
+    match command {
+        ReleaseCommand::Add { version } => super::versions::add(instance, *version, console),
+        ReleaseCommand::Build { versions, pack, addons, store } => {
+            build(&ReleaseStore { dir: store.dir.clone() }, versions, pack.as_deref(), addons, console)
+        }
+        ReleaseCommand::Serve { listen, store } => serve(existing(&store.dir)?, *listen, console).await,
+        ReleaseCommand::List { output, url, store } => {
+            list(&existing(&store.dir)?, output.zip(url.as_deref()), console)
+        }
+    }
+}
+
+fn existing(dir: &Path) -> Result<ReleaseStore, Error> {
+    let store = ReleaseStore { dir: dir.to_owned() };
+    if !dir.is_dir() || store.releases("")?.is_empty() {
+        let expected = "at least one: run `kubectl seedbed release build`, or name its directory with --dir";
+        return Err(Error::unexpected(dir.display().to_string(), "no release", expected));
+    }
+    Ok(store)
+}
+
+fn build(
+    store: &ReleaseStore,
+    versions: &[String],
+    pack: Option<&str>,
+    addons: &[String],
+    console: &Console,
+) -> Result<(), Error> {
+    let mut versions: Vec<&str> = versions.iter().map(String::as_str).collect();
+    if versions.is_empty() && pack.is_none() {
+        versions.push(bundled::default_version());
+    }
+    let files = bundled::extract_temporarily()?;
+    let mut options = vec!["--machines", "none", "--registry", "--no-build"];
+    options.extend(versions.is_empty().then_some("--no-images"));
+    script::install(files.path(), &options, console)?;
+    console.go_live();
+    let recipe = |name: &str, argument: &str| run_recipe(files.path(), name, &[argument], console);
+    let add = |dir: &Path| {
+        console.print_step("release", &format!("{} is in {}", store.add_release(dir)?, store.dir.display()));
+        Ok::<_, Error>(())
+    };
+    for version in &versions {
+        add(&recipe("release", version)?)?;
+    }
+    if let Some(pack) = pack {
+        let dir = recipe("unpack", pack)?;
+        add(&dir.join("release"))?;
+        store.add_images(&dir.join("addons"))?;
+    } else if let Some(version) = versions.first() {
+        store.add_images(&recipe("addons", version)?.join("images"))?;
+    }
+    for name in addons {
+        store.add_images(&recipe("addon-images", name)?.join("images"))?;
+    }
+    console.print_step("addons", &format!("{} images are in {}", store.images()?.len(), store.dir.display()));
+    Ok(())
+}
+
+fn list(store: &ReleaseStore, objects: Option<(ListFormat, &str)>, console: &Console) -> Result<(), Error> {
+    let Some((format, url)) = objects else {
+        let name = |release: &Value| {
+            format!("release   {}", release["metadata"]["name"].as_str().unwrap_or_default())
+        };
+        let images = store.images()?.into_iter().map(|name| format!("image     {name}"));
+        let lines: Vec<String> = store.releases("")?.iter().map(name).chain(images).collect();
+        console.print(&format!("KIND      NAME\n{}", lines.join("\n")));
+        return Ok(());
+    };
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": store.releases(url)?});
+    match format {
+        ListFormat::Json => console.print(&format!("{list:#}")),
+        ListFormat::Yaml => console.print(objects::to_yaml(&list)?.trim_end()),
+    }
+    Ok(())
+}
+
+async fn serve(store: ReleaseStore, address: SocketAddr, console: &Console) -> Result<(), Error> {
+    let server = format!("a server on {address}");
+    let failed = || Error::run(&server);
+    let listener = TcpListener::bind(address).await.map_err(failed())?;
+    // With handlers, the registry's files are deleted at the end.
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(failed())?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(failed())?;
+    let program = match installed_registry() {
+        Some(program) => program,
+        None => {
+            run_recipe(bundled::extract_temporarily()?.path(), "registry", &[], console)?.join("bin/registry")
+        }
+    };
+    let data = TempDir::with_prefix("seedbed-registry-")
+        .map_err(Error::file("create a directory in", std::env::temp_dir()))?;
+    let registry = store.start_registry(&program, data.path())?;
+    let own = listener.local_addr().map_err(failed())?;
+    let url = if own.ip().is_unspecified() {
+        format!("http://THIS_MACHINE:{}", own.port())
+    } else {
+        format!("http://{own}")
+    };
+    console.print(&format!(
+        "Serving {0} at {url}. Pass that URL to `host setup --mirror`, and create the releases:\n\n\
+         kubectl seedbed release list --dir {0} --url {url} -o yaml | kubectl --context seed apply -f -",
+        store.dir.display()
+    ));
+    let files = Router::new().route("/releases/{version}/{name}", get(file)).with_state(store);
+    tokio::select! {
+        result = axum::serve(listener, files.merge(serve_registry::router(registry.address))) => result.map_err(failed()),
+        _ = interrupt.recv() => Ok(()),
+        _ = terminate.recv() => Ok(()),
+    }
+}
+
+async fn file(
+    State(store): State<ReleaseStore>,
+    extract::Path((version, name)): extract::Path<(String, String)>,
+) -> Response {
+    let file = store.file(&version, &name).and_then(|path| File::open(path).ok());
+    let Some((length, file)) = file.and_then(|file| Some((file.metadata().ok()?.len(), file))) else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    let chunks = futures::stream::try_unfold(file, async |file| {
+        tokio::task::spawn_blocking(move || {
+            let mut chunk = Vec::new();
+            (&file).take(CHUNK_BYTES).read_to_end(&mut chunk)?;
+            Ok::<_, io::Error>((!chunk.is_empty()).then_some((chunk, file)))
+        })
+        .await?
+    });
+    ([(header::CONTENT_LENGTH, length)], Body::from_stream(chunks)).into_response()
+}

@@ -1,0 +1,196 @@
+//! Creates and reads the objects of snapshots and clones, and waits for them.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Debug,
+    time::{Duration, Instant},
+};
+
+use k8s_openapi::{NamespaceResourceScope, api::core::v1::Secret, jiff::Timestamp};
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{DeleteParams, PostParams},
+};
+use seedbed_crds::{
+    ClusterSnapshot, ClusterSnapshotSpec, DevCluster, HypervisorHost, LocalReference,
+    conditions::{Reason, condition},
+};
+use seedbed_planner::{
+    format, names,
+    snapshot::{CONTENTS_KEY, Contents},
+};
+use serde::{Serialize, de::DeserializeOwned};
+
+use crate::{
+    args::WaitArgs,
+    console::Console,
+    error::Error,
+    objects::{HasState, Key, State},
+    seed_cluster::SeedCluster,
+};
+
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+pub(super) trait Object:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
+{
+}
+impl<
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned,
+> Object for K
+{
+}
+
+pub(super) async fn create<K: Object>(seed: &SeedCluster, object: &K) -> Result<K, Error> {
+    let created = seed.api().create(&PostParams::default(), object).await;
+    created.map_err(seed.failed(format!("create {} {}", K::kind(&()), object.name_any())))
+}
+
+/// Returns the name with the time, in UTC.
+pub(super) fn with_time(name: &str) -> String {
+    format!("{name}-{}", Timestamp::now().strftime("%Y%m%d-%H%M%S"))
+}
+
+/// Waits until the condition is true, and shows what the object waits for. Fails if it is stalled.
+pub(super) async fn wait<K: Object + HasState>(
+    seed: &SeedCluster,
+    name: &str,
+    type_: &str,
+    args: WaitArgs,
+    console: &Console,
+) -> Result<K, Error> {
+    let deadline = Instant::now() + Duration::from_mins(args.timeout.into());
+    loop {
+        let object: K = seed.get(name).await?;
+        let state = object.state();
+        if state.is(type_) {
+            return Ok(object);
+        }
+        let message = state.condition(type_).map_or("", |found| &found.message);
+        let unfinished =
+            |message: String| Err(Error::Unfinished { object: state.key.for_kubectl(), message });
+        if is_stalled(&state) {
+            return unfinished(message.to_owned());
+        }
+        if Instant::now() > deadline {
+            return unfinished(format!(
+                "not done after {} min, and the operator keeps trying: {message}",
+                args.timeout
+            ));
+        }
+        console.activity("waiting", message);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// A restored cluster is stalled if its spec has a newer version, and is Ready nevertheless.
+fn is_stalled(state: &State) -> bool {
+    state.is(condition::STALLED)
+        && state.condition(condition::STALLED).is_some_and(|found| found.reason != Reason::Restored.as_str())
+}
+
+pub(super) async fn host(seed: &SeedCluster, name: &str) -> Result<HypervisorHost, Error> {
+    Api::all(seed.client.clone()).get(name).await.map_err(seed.failed(format!("read HypervisorHost {name}")))
+}
+
+/// Returns `status.diskCopies` of the host.
+pub(super) fn disk_copies(host: &HypervisorHost) -> Option<&str> {
+    host.status.as_ref()?.disk_copies.as_deref()
+}
+
+/// Takes a snapshot, and waits until it is complete.
+pub(super) async fn take(
+    seed: &SeedCluster,
+    cluster: &str,
+    name: &str,
+    args: WaitArgs,
+    console: &Console,
+) -> Result<ClusterSnapshot, Error> {
+    let found: DevCluster = seed.get(cluster).await?;
+    // A user who may not read hosts can still take snapshots.
+    if let Some(name) = found.assigned_host()
+        && host(seed, name).await.is_ok_and(|host| disk_copies(&host) == Some("Full"))
+    {
+        let text = format!(
+            "the storage pool of host {name} has no reflinks, so {cluster} pauses until its disks are copied"
+        );
+        console.print_step("warning", &text);
+    }
+    let cluster_ref = Some(LocalReference { name: cluster.to_owned() });
+    create(seed, &ClusterSnapshot::new(name, ClusterSnapshotSpec { cluster_ref, import_host_ref: None }))
+        .await?;
+    let snapshot = wait(seed, name, condition::READY, args, console).await?;
+    console.print_step("snapshot", &describe(&snapshot));
+    Ok(snapshot)
+}
+
+pub(super) fn describe(snapshot: &ClusterSnapshot) -> String {
+    let status = snapshot.status.clone().unwrap_or_default();
+    let (machines, size) = (status.machines.unwrap_or_default(), status.size.unwrap_or_default());
+    let plural = if machines == 1 { "" } else { "s" };
+    format!(
+        "{}: {machines} machine{plural} of {}, {size}",
+        snapshot.name_any(),
+        status.cluster.unwrap_or_default()
+    )
+}
+
+/// Returns what a complete snapshot contains, and all data of its Secret.
+pub(super) async fn contents(
+    seed: &SeedCluster,
+    snapshot: &ClusterSnapshot,
+) -> Result<(Contents, BTreeMap<String, Vec<u8>>), Error> {
+    let state = snapshot.state();
+    if !state.is(condition::READY) {
+        let message = state
+            .condition(condition::READY)
+            .map_or("the operator has not seen it yet", |found| &found.message);
+        return Err(Error::Unfinished {
+            object: Key::of(snapshot).for_kubectl(),
+            message: format!("not Ready: {message}"),
+        });
+    }
+    let name = names::snapshot_secret(&snapshot.uid().unwrap_or_default());
+    let secret: Secret = seed.api().get(&name).await.map_err(seed.failed("read the snapshot's Secret"))?;
+    let data: BTreeMap<_, _> = secret.data.into_iter().flatten().map(|(key, bytes)| (key, bytes.0)).collect();
+    Ok((parse(&format!("Secret {name}"), &data)?, data))
+}
+
+pub(super) fn parse(what: &str, data: &BTreeMap<String, Vec<u8>>) -> Result<Contents, Error> {
+    let text = String::from_utf8_lossy(data.get(CONTENTS_KEY).map(Vec::as_slice).unwrap_or_default());
+    let parsed =
+        format::SNAPSHOT.parse_json(what, &text).map_err(|error| Error::api("read the snapshot", &error))?;
+    parsed.map_err(|error| {
+        Error::unexpected(
+            what,
+            format!("an unreadable {CONTENTS_KEY} ({error})"),
+            "the description of a snapshot",
+        )
+    })
+}
+
+pub(super) async fn delete(
+    seed: &SeedCluster,
+    name: &str,
+    args: WaitArgs,
+    console: &Console,
+) -> Result<(), Error> {
+    let api = seed.api::<ClusterSnapshot>();
+    api.delete(name, &DeleteParams::default())
+        .await
+        .map_err(seed.failed(format!("delete ClusterSnapshot {name}")))?;
+    let deadline = Instant::now() + Duration::from_mins(args.timeout.into());
+    while let Some(found) = api.get_opt(name).await.map_err(seed.failed("read the snapshot"))? {
+        let state = found.state();
+        let message = state.condition(condition::READY).map_or("", |found| &found.message);
+        if Instant::now() > deadline {
+            return Err(Error::Unfinished {
+                object: state.key.for_kubectl(),
+                message: format!("not deleted after {} min: {message}", args.timeout),
+            });
+        }
+        console.activity("waiting", message);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}

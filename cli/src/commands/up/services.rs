@@ -1,0 +1,108 @@
+//! Decides whether the instance runs Argo CD and Prometheus, and gets what they need. Without a flag, it keeps what it has.
+
+use std::path::{Path, PathBuf};
+
+use pulldown_cmark::{Options, Parser, html};
+use seedbed_seed::{GitOps, Instance, Monitoring, installed_grafana};
+
+use crate::{args::UpArgs, bundled, commands::gitops, console::Console, error::Error, script::run_recipe};
+
+pub(super) struct Services {
+    /// The URL of the repository that Argo CD follows.
+    pub(super) repository: Option<String>,
+    is_monitored: bool,
+    /// A download that has failed is tried again only on request.
+    tries_grafana: bool,
+}
+
+impl Services {
+    /// Checks the flags, before anything takes time.
+    pub(super) fn choose(instance: &Instance, args: &UpArgs) -> Result<Self, Error> {
+        let repository = match &args.gitops {
+            Some(argument) => Some(gitops::repository_url(argument)?),
+            None => instance.repository()?.filter(|_| !args.no_gitops),
+        };
+        repository.as_deref().map(|url| instance.check_repository(url)).transpose()?;
+        Ok(Self {
+            repository,
+            is_monitored: args.monitoring || (instance.has_prometheus() && !args.no_monitoring),
+            tries_grafana: args.monitoring || instance.has_grafana(),
+        })
+    }
+
+    /// Returns the options of `hack/install`.
+    pub(super) fn install_options(&self) -> impl Iterator<Item = &'static str> {
+        self.repository
+            .is_some()
+            .then_some("--gitops")
+            .into_iter()
+            .chain(self.is_monitored.then_some("--monitoring"))
+    }
+
+    pub(super) fn gitops(&self, files: &Path, console: &Console) -> Result<Option<GitOps>, Error> {
+        let Some(repository) = self.repository.clone() else { return Ok(None) };
+        console.activity("images", "Argo CD");
+        let programs = run_recipe(files, "argocd", &[], console)?;
+        Ok(Some(GitOps { repository, programs, health_check: files.join("config/argocd/health.lua") }))
+    }
+
+    pub(super) fn monitoring(&self, files: &Path, console: &Console) -> Option<Monitoring> {
+        self.is_monitored.then(|| Monitoring {
+            config: files.join("config"),
+            runbook: web_page(bundled::RUNBOOK),
+            grafana: installed_grafana()
+                .or_else(|| self.tries_grafana.then(|| download_grafana(files, console))?),
+        })
+    }
+}
+
+fn download_grafana(files: &Path, console: &Console) -> Option<PathBuf> {
+    console.activity("images", "Grafana");
+    // The script has printed the reason.
+    let home = run_recipe(files, "grafana", &[], console).ok();
+    if home.is_none() {
+        console.print_step(
+            "monitoring",
+            "without Grafana; install it, and run `kubectl seedbed up --monitoring` again",
+        );
+    }
+    home
+}
+
+/// Renders the runbook, with the anchors that GitHub gives the names of alerts.
+fn web_page(markdown: &str) -> String {
+    let with_anchor = |line: &str| match line.strip_prefix("## ") {
+        Some(alert) => format!("{line} {{#{}}}\n", alert.to_lowercase()),
+        None => format!("{line}\n"),
+    };
+    let text: String = markdown.lines().map(with_anchor).collect();
+    let mut page = String::from(
+        "<!doctype html>\n<meta charset=utf-8>\n<title>Seedbed runbook</title>\n\
+         <style>body { font: 16px/1.5 sans-serif; max-width: 50em; margin: auto; padding: 1em } \
+         pre { background: #eee; padding: .5em; overflow: auto }</style>\n",
+    );
+    html::push_html(&mut page, Parser::new_ext(&text, Options::ENABLE_HEADING_ATTRIBUTES));
+    page
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    #[test]
+    fn each_alert_links_to_its_section_of_the_runbook() {
+        let rules: Value =
+            serde_saphyr::from_str(include_str!("../../../../config/prometheus/alerts.yaml")).unwrap();
+        let groups = rules["spec"]["groups"].as_array().unwrap();
+        let alerts: Vec<_> = groups.iter().flat_map(|group| group["rules"].as_array().unwrap()).collect();
+        let page = web_page(bundled::RUNBOOK);
+        for alert in &alerts {
+            let name = alert["alert"].as_str().unwrap();
+            let anchor = alert["annotations"]["runbook_url"].as_str().unwrap().rsplit('#').next().unwrap();
+            assert!(page.contains(&format!("<h2 id=\"{anchor}\">{name}</h2>")), "{name}");
+        }
+        assert_eq!(page.matches("<h2").count(), alerts.len());
+    }
+}

@@ -1,0 +1,364 @@
+//! The command `upgrade`. It only writes objects: the operator does the rest, also if the command is interrupted.
+
+use std::time::{Duration, Instant};
+
+use kube::{
+    ResourceExt as _,
+    api::{DeleteParams, Patch, PatchParams, PostParams},
+};
+use seedbed_crds::{
+    ClusterUpgrade, DevCluster, UpgradeStepState,
+    conditions::{Reason, condition},
+};
+use seedbed_planner::upgrade::Version;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::versions;
+use crate::{
+    args::{ClusterArgs, OutputArgs, UpgradeArgs, UpgradeCommand},
+    console::Console,
+    error::Error,
+    objects::{HasState as _, Key, State},
+    output::{headings, table},
+    seed_cluster::SeedCluster,
+};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a problem may last before the command ends. A new release needs a moment to reach the host.
+const GRACE_PERIOD: Duration = Duration::from_secs(30);
+
+pub(super) async fn upgrade(
+    seed: &SeedCluster,
+    command: &UpgradeCommand,
+    console: &Console,
+) -> Result<(), Error> {
+    let seed = &seed.in_own_namespace();
+    match command {
+        UpgradeCommand::Plan { upgrade, output } => plan(seed, upgrade, *output, console).await,
+        UpgradeCommand::Start { upgrade, soak } => start(seed, upgrade, *soak, console).await,
+        UpgradeCommand::Cancel(args) => cancel(seed, args, console).await,
+    }
+}
+
+/// Returns the cluster and the version to upgrade it to.
+async fn target(
+    seed: &SeedCluster,
+    args: &UpgradeArgs,
+    console: &Console,
+) -> Result<(DevCluster, Version), Error> {
+    let cluster: DevCluster = seed.get(&args.name).await?;
+    let version = versions::provide(seed, args.version, console).await?;
+    let running =
+        cluster.status.as_ref().and_then(|status| status.version.as_deref()).unwrap_or(&cluster.spec.version);
+    if Version::parse(running).is_some_and(|running| running >= version)
+        && !has_upgrade(seed, &cluster).await?
+    {
+        return Err(problem(
+            &cluster,
+            format!("it runs {running}, and {version} is not newer: choose a version with --version"),
+        ));
+    }
+    Ok((cluster, version))
+}
+
+async fn has_upgrade(seed: &SeedCluster, cluster: &DevCluster) -> Result<bool, Error> {
+    Ok(running(seed, cluster).await?.is_some())
+}
+
+fn problem(cluster: &DevCluster, message: String) -> Error {
+    Error::Unfinished { object: Key::of(cluster).for_kubectl(), message }
+}
+
+/// Returns the oldest upgrade of the cluster that has not ended.
+async fn running(seed: &SeedCluster, cluster: &DevCluster) -> Result<Option<ClusterUpgrade>, Error> {
+    let is_running = |upgrade: &ClusterUpgrade| {
+        upgrade.spec.cluster_ref.name == cluster.name_any()
+            && !upgrade.spec.dry_run
+            && !has_ended(&upgrade.state())
+    };
+    Ok(seed
+        .list::<ClusterUpgrade>()
+        .await?
+        .into_iter()
+        .filter(is_running)
+        .min_by_key(kube::ResourceExt::creation_timestamp))
+}
+
+fn has_ended(upgrade: &State) -> bool {
+    let ends = [Reason::RolledBack, Reason::RestoredFromSnapshot, Reason::Cancelled];
+    upgrade
+        .condition(condition::SUCCEEDED)
+        .is_some_and(|found| found.status == "True" || ends.iter().any(|end| end.as_str() == found.reason))
+}
+
+fn message<'a>(state: &'a State, type_: &str) -> &'a str {
+    state.condition(type_).map_or("", |found| &found.message)
+}
+
+fn has_reason(state: &State, type_: &str, reasons: &[Reason]) -> bool {
+    state.is_current
+        && state
+            .condition(type_)
+            .is_some_and(|found| reasons.iter().any(|reason| reason.as_str() == found.reason))
+}
+
+async fn plan(
+    seed: &SeedCluster,
+    args: &UpgradeArgs,
+    output: OutputArgs,
+    console: &Console,
+) -> Result<(), Error> {
+    let (cluster, version) = target(seed, args, &console.on_standard_error()).await?;
+    let object = json!({
+        "metadata": {"generateName": format!("{}-plan-", args.name)},
+        "spec": {"clusterRef": {"name": args.name}, "version": version.to_string(), "dryRun": true},
+    });
+    let (api, object) = (
+        seed.api::<ClusterUpgrade>(),
+        serde_json::from_value(object).map_err(|error| Error::api("describe the plan", &error))?,
+    );
+    let name =
+        api.create(&PostParams::default(), &object).await.map_err(seed.failed("create the plan"))?.name_any();
+    let deadline = Instant::now() + GRACE_PERIOD.min(Duration::from_mins(args.timeout.into()));
+    let checked = async {
+        loop {
+            let plan: ClusterUpgrade = seed.get(&name).await?;
+            let is_final = has_reason(
+                &plan.state(),
+                condition::SUCCEEDED,
+                &[Reason::PreflightPassed, Reason::PreflightFailed],
+            );
+            if is_final && !waits_for_release(&plan) || Instant::now() > deadline {
+                return Ok::<_, Error>(plan);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    let plan = tokio::select! {
+        plan = checked => plan,
+        _ = tokio::signal::ctrl_c() => Err(problem(&cluster, "interrupted".to_owned())),
+    };
+    api.delete(&name, &DeleteParams::default()).await.map_err(seed.failed("delete the plan"))?;
+    let plan = plan?;
+    match output.format {
+        Some(format) => console.print_objects(format, &[&plan])?,
+        None => console.print(&format!("{}{}", steps(&plan), findings(&plan))),
+    }
+    let state = plan.state();
+    if has_reason(&state, condition::SUCCEEDED, &[Reason::PreflightPassed]) {
+        return Ok(());
+    }
+    let why = Some(message(&state, condition::SUCCEEDED))
+        .filter(|text| !text.is_empty())
+        .unwrap_or("the operator has not answered");
+    Err(problem(&cluster, format!("the upgrade to {version} would not start: {why}")))
+}
+
+fn waits_for_release(upgrade: &ClusterUpgrade) -> bool {
+    upgrade
+        .status
+        .iter()
+        .flat_map(|status| &status.findings)
+        .any(|found| found.check == seedbed_crds::PreflightCheck::Release)
+}
+
+fn steps(upgrade: &ClusterUpgrade) -> String {
+    let rows = upgrade.status.iter().flat_map(|status| &status.steps).map(|step| {
+        let rollback = if upgrade.status.as_ref().is_some_and(|status| is_reversible(status, &step.id)) {
+            "yes"
+        } else {
+            "no"
+        };
+        vec![
+            format!("{:?}", step.phase),
+            step.target.name.clone(),
+            step.to.clone().unwrap_or_default(),
+            rollback.to_owned(),
+        ]
+    });
+    table([headings(&["STEP", "OF", "TO", "ROLLBACK"])].into_iter().chain(rows))
+}
+
+fn is_reversible(status: &seedbed_crds::ClusterUpgradeStatus, id: &str) -> bool {
+    status
+        .steps
+        .iter()
+        .take_while(|step| Some(&step.id) != status.point_of_no_return.as_ref())
+        .any(|step| step.id == id)
+}
+
+fn findings(upgrade: &ClusterUpgrade) -> String {
+    let all = upgrade.status.iter().flat_map(|status| &status.findings);
+    all.map(|found| {
+        format!("\n\n{:?}, {:?}: {}\n  {}", found.severity, found.check, found.object, found.message)
+    })
+    .collect::<Vec<_>>()
+    .concat()
+}
+
+async fn set_version(seed: &SeedCluster, cluster: &DevCluster, version: &str) -> Result<(), Error> {
+    if cluster.spec.version == version {
+        return Ok(());
+    }
+    if cluster.annotations().contains_key("argocd.argoproj.io/tracking-id") {
+        return Err(problem(
+            cluster,
+            format!("Argo CD would revert the change: set spec.version to {version} in Git"),
+        ));
+    }
+    // The release has to match the version.
+    let patch = Patch::Merge(json!({"spec": {"version": version, "releaseRef": Value::Null}}));
+    seed.api::<DevCluster>()
+        .patch(&cluster.name_any(), &PatchParams::default(), &patch)
+        .await
+        .map_err(seed.failed("set spec.version"))?;
+    Ok(())
+}
+
+async fn patch_spec(seed: &SeedCluster, upgrade: &ClusterUpgrade, spec: Value) -> Result<(), Error> {
+    let (api, patch) = (seed.api::<ClusterUpgrade>(), Patch::Merge(json!({"spec": spec})));
+    api.patch(&upgrade.name_any(), &PatchParams::default(), &patch)
+        .await
+        .map(drop)
+        .map_err(seed.failed("change the upgrade"))
+}
+
+async fn start(
+    seed: &SeedCluster,
+    args: &UpgradeArgs,
+    soak: Option<kube::core::Duration>,
+    console: &Console,
+) -> Result<(), Error> {
+    let (cluster, version) = target(seed, args, console).await?;
+    set_version(seed, &cluster, &version.to_string()).await?;
+    console
+        .print_step("started", &format!("to roll back, run `kubectl seedbed upgrade cancel {}`", args.name));
+    console.go_live();
+    let deadline = Instant::now() + Duration::from_mins(args.timeout.into());
+    let (mut shown, mut fine_at) = (Vec::new(), Instant::now());
+    loop {
+        let cluster: DevCluster = seed.get(&args.name).await?;
+        let (state, upgrade) = (cluster.state(), running(seed, &cluster).await?);
+        if state.is_current && state.has(condition::VERSION_DRIFT, "False") && upgrade.is_none() {
+            if cluster.spec.version != version.to_string() {
+                return Err(problem(
+                    &cluster,
+                    format!("spec.version was changed to {}", cluster.spec.version),
+                ));
+            }
+            console.print_step("upgraded", &format!("{} runs {version}", state.key.qualified()));
+            return Ok(());
+        }
+        let ends =
+            [Reason::UpgradeFailed, Reason::UpgradeCancelled, Reason::NoUpgradePath, Reason::NewerThanSpec];
+        let mut obstacle = has_reason(&state, condition::VERSION_DRIFT, &ends)
+            .then(|| message(&state, condition::VERSION_DRIFT).to_owned());
+        if let Some(upgrade) = &upgrade {
+            if let Some(soak) = soak.filter(|soak| *soak != upgrade.spec.soak) {
+                patch_spec(seed, upgrade, json!({"soak": soak})).await?;
+            }
+            show_progress(upgrade, &mut shown, console);
+            let state = upgrade.state();
+            if has_reason(&state, condition::SUCCEEDED, &[Reason::WaitingForApproval]) {
+                console.print_step("waiting", message(&state, condition::SUCCEEDED));
+                return Ok(());
+            }
+            obstacle = state
+                .is(condition::STALLED)
+                .then(|| format!("{}{}", message(&state, condition::STALLED), findings(upgrade)));
+        }
+        match obstacle {
+            Some(obstacle) if fine_at.elapsed() > GRACE_PERIOD => return Err(problem(&cluster, obstacle)),
+            Some(_) => {}
+            None => fine_at = Instant::now(),
+        }
+        if Instant::now() > deadline {
+            return Err(problem(
+                &cluster,
+                format!("not upgraded after {} min, and the operator keeps trying", args.timeout),
+            ));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Prints each step once it has ended. `shown` has those that were printed.
+fn show_progress(upgrade: &ClusterUpgrade, shown: &mut Vec<(String, String)>, console: &Console) {
+    for step in upgrade
+        .status
+        .iter()
+        .flat_map(|status| &status.steps)
+        .filter(|step| step.state == UpgradeStepState::Succeeded)
+    {
+        let id = (upgrade.name_any(), step.id.clone());
+        if !shown.contains(&id) {
+            console.print_step(&format!("{:?}", step.phase), &step.target.name);
+            shown.push(id);
+        }
+    }
+    console.activity("upgrade", message(&upgrade.state(), condition::SUCCEEDED));
+}
+
+async fn cancel(seed: &SeedCluster, args: &ClusterArgs, console: &Console) -> Result<(), Error> {
+    let cluster: DevCluster = seed.get(&args.name).await?;
+    let upgrade = running(seed, &cluster)
+        .await?
+        .ok_or_else(|| problem(&cluster, "it has no upgrade in progress".to_owned()))?;
+    let too_late = || {
+        problem(
+            &cluster,
+            format!("{} has passed its point of no return: only a snapshot leads back", upgrade.name_any()),
+        )
+    };
+    if upgrade.state().has(condition::POINT_OF_NO_RETURN_PASSED, "True") {
+        return Err(too_late());
+    }
+    // Unlike a change of the cluster's version, this does no harm if the point of no return comes first.
+    patch_spec(seed, &upgrade, json!({"cancel": true})).await?;
+    if args.timeout == 0 {
+        console.print_step("requested", &upgrade.name_any());
+        return Ok(());
+    }
+    console.go_live();
+    let deadline = Instant::now() + Duration::from_mins(args.timeout.into());
+    while let Some(state) = seed
+        .api::<ClusterUpgrade>()
+        .get_opt(&upgrade.name_any())
+        .await
+        .map_err(seed.failed("read the upgrade"))?
+        .map(|found| found.state())
+    {
+        if state.has(condition::POINT_OF_NO_RETURN_PASSED, "True") {
+            return Err(too_late());
+        }
+        if has_ended(&state) {
+            break;
+        }
+        if Instant::now() > deadline {
+            return Err(problem(
+                &cluster,
+                format!(
+                    "not rolled back after {} min: {}",
+                    args.timeout,
+                    message(&state, condition::SUCCEEDED)
+                ),
+            ));
+        }
+        console.activity("rollback", message(&state, condition::SUCCEEDED));
+        sleep(POLL_INTERVAL).await;
+    }
+    let from = upgrade
+        .status
+        .as_ref()
+        .and_then(|status| status.from.as_ref())
+        .or(cluster.status.as_ref().and_then(|status| status.version.as_ref()));
+    console.print_step(
+        "rolled back",
+        &format!("{} runs {}", Key::of(&cluster).qualified(), from.map_or("its old version", String::as_str)),
+    );
+    match from.filter(|_| upgrade.owner_references().iter().any(|owner| owner.kind == "DevCluster")) {
+        Some(from) => set_version(seed, &cluster, from).await,
+        None => Ok(()),
+    }
+}

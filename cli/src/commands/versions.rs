@@ -1,0 +1,87 @@
+//! The command `release add`, and the versions that commands for clusters can use.
+
+use std::{env, process::Command};
+
+use kube::{Api, api::ListParams};
+use seedbed_crds::KubernetesRelease;
+use seedbed_planner::upgrade::Version;
+use seedbed_seed::Instance;
+
+use super::doctor;
+use crate::{
+    args::HostArgs,
+    bundled,
+    console::{Console, START_TIME_VARIABLE},
+    error::Error,
+    releases::{Wanted, choose},
+    script::{self, Script},
+    seed_cluster::SeedCluster,
+};
+
+/// Gets a release and adds it to the instance. Needs root.
+pub(super) fn add(instance: &Instance, wanted: Wanted, console: &Console) -> Result<(), Error> {
+    instance.existing_settings()?;
+    let mut options = doctor::before_up(instance, &HostArgs { libvirt: None, machines: None }, console)?;
+    options.push("--no-build");
+    console.go_live();
+    let files = bundled::extract_temporarily()?;
+    script::install(files.path(), &options, console)?;
+    let version = if let Some(version) = wanted.exact() {
+        version.to_string()
+    } else {
+        let mut command = Command::new(files.path().join("images/latest-patch"));
+        Script::start("images/latest-patch", command.arg(wanted.to_string()), console)?
+            .finish()?
+            .trim()
+            .to_owned()
+    };
+    let release = script::run_recipe(files.path(), "release", &[&version], console)?;
+    console.print_outcome("release", &instance.add_release(&release, &mut console.clone())?);
+    Ok(())
+}
+
+pub(super) async fn available(seed: &SeedCluster) -> Result<Vec<Version>, Error> {
+    let releases = Api::<KubernetesRelease>::all(seed.client.clone()).list(&ListParams::default()).await;
+    let releases = releases.map_err(seed.failed("list the releases"))?;
+    Ok(releases.iter().filter_map(|release| Version::parse(&release.spec.version)).collect())
+}
+
+/// Returns the version of a release that the seed has. An instance first gets one that it lacks.
+pub(super) async fn provide(
+    seed: &SeedCluster,
+    wanted: Option<Wanted>,
+    console: &Console,
+) -> Result<Version, Error> {
+    let mut all = match (available(seed).await, wanted.and_then(Wanted::exact)) {
+        // A user who may not list releases can still create clusters.
+        (Err(_), Some(exact)) if seed.instance.is_none() => return Ok(exact),
+        (all, _) => all?,
+    };
+    if let Some(instance) = seed.instance.as_ref().filter(|_| choose(wanted, &all).is_none()) {
+        let version =
+            wanted.map_or_else(|| bundled::default_version().to_owned(), |wanted| wanted.to_string());
+        console.print_step("release", &format!("the instance lacks {version}, and gets it now"));
+        // Only that process becomes root.
+        let mut command = Command::new(env::current_exe().map_err(Error::file("read", "/proc/self/exe"))?);
+        command.args(["--instance", instance.name(), "release", "add", &version]);
+        command.env("SEEDBED_STATE", instance.root()).env(START_TIME_VARIABLE, console.started().to_string());
+        let status = command.stdout(std::io::stderr()).status().map_err(Error::run("release add"))?;
+        if !status.success() {
+            return Err(Error::Step { what: format!("getting {version}"), status: status.to_string() });
+        }
+        all = available(seed).await?;
+    }
+    choose(wanted, &all).ok_or_else(|| {
+        let found = if all.is_empty() {
+            "none".to_owned()
+        } else {
+            all.iter().map(Version::to_string).collect::<Vec<_>>().join(", ")
+        };
+        let expected = wanted.map_or("one".to_owned(), |wanted| wanted.to_string());
+        Error::unexpected(
+            "the releases of the seed",
+            found,
+            format!("{expected}: `kubectl seedbed release build` provides one"),
+        )
+    })
+}

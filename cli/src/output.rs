@@ -1,0 +1,68 @@
+//! Prints lists as kubectl does: as a table, as objects, or as names.
+
+use clap::ValueEnum;
+use comfy_table::{Table, presets::NOTHING};
+use serde_json::{Value, json};
+
+use crate::{error::Error, objects::to_yaml};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Format {
+    Json,
+    Yaml,
+    Name,
+}
+
+impl Format {
+    /// Formats objects so that `kubectl apply` reads them. JSON is always a `List`.
+    pub(crate) fn render(self, mut objects: Vec<Value>) -> Result<String, Error> {
+        for metadata in objects.iter_mut().filter_map(|object| object.get_mut("metadata")?.as_object_mut()) {
+            metadata.remove("managedFields");
+        }
+        let name = |object: &Value| {
+            let text = |value: &Value| value.as_str().unwrap_or_default().to_lowercase();
+            format!("{}.{}/{}", text(&object["kind"]), seedbed_crds::GROUP, text(&object["metadata"]["name"]))
+        };
+        Ok(match self {
+            Self::Json => format!("{:#}", json!({"apiVersion": "v1", "kind": "List", "items": objects})),
+            Self::Yaml => objects
+                .iter()
+                .map(to_yaml)
+                .collect::<Result<Vec<_>, _>>()?
+                .join("---\n")
+                .trim_end()
+                .to_owned(),
+            Self::Name => objects.iter().map(name).collect::<Vec<_>>().join("\n"),
+        })
+    }
+}
+
+/// Aligns rows, of which the first has the headings.
+pub(crate) fn table(rows: impl IntoIterator<Item = Vec<String>>) -> String {
+    let mut table = Table::new();
+    table.load_style(NOTHING).add_rows(rows);
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 3));
+    }
+    table.trim_fmt()
+}
+
+pub(crate) fn headings(names: &[&str]) -> Vec<String> {
+    names.iter().map(|&name| name.to_owned()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn objects_are_printed_as_kubectl_reads_them() {
+        let object =
+            |name: &str| json!({"kind": "NodePool", "metadata": {"name": name, "managedFields": []}});
+        let render = |format: Format| format.render(vec![object("a"), object("b")]).unwrap();
+        assert_eq!(render(Format::Name), "nodepool.seedbed.dev/a\nnodepool.seedbed.dev/b");
+        let documents: Vec<Value> = serde_saphyr::from_multiple(&render(Format::Yaml)).unwrap();
+        assert_eq!(documents[1], json!({"kind": "NodePool", "metadata": {"name": "b"}}));
+        assert_eq!(serde_json::from_str::<Value>(&render(Format::Json)).unwrap()["items"], json!(documents));
+    }
+}

@@ -1,0 +1,151 @@
+//! Reads a configuration of kind (<https://kind.sigs.k8s.io/docs/user/configuration/>).
+
+use seedbed_crds::KubeadmDocument::{
+    ClusterConfiguration, InitConfiguration, KubeProxyConfiguration, KubeletConfiguration,
+};
+use serde_json::json;
+
+use super::{
+    ReadMounted, containerd,
+    draft::Draft,
+    kubeadm::{self, Setting},
+    source::{Fields, Item},
+};
+
+pub(super) fn read<'a>(mut file: Fields<'a>, read: ReadMounted) -> Draft<'a> {
+    let list = file.take("nodes");
+    let mut nodes: Vec<Fields> = list.list().iter().map(Item::fields).collect();
+    let roles: Vec<bool> = nodes.iter_mut().map(is_control_plane).collect();
+    let mut draft = Draft::new(if roles.is_empty() { vec![true] } else { roles }, list);
+    draft.blueprint.name = file.take("name").text().or_else(|| Some("kind".to_owned()));
+    draft.spec()["addons"] = json!([{"name": "local-path-provisioner"}]);
+    networking(file.take("networking").fields(), &mut draft);
+    feature_gates(&file.take("featureGates"), &mut draft);
+    if let Some(apis) = joined(&file.take("runtimeConfig")) {
+        draft.add(
+            Setting::argument(ClusterConfiguration, &["apiServer", "extraArgs"], "runtime-config", &apis),
+            None,
+        );
+    }
+    patches(&mut file, None, &mut draft);
+    for patch in file.take("containerdConfigPatches").list() {
+        containerd::read_patch(&patch, draft.spec());
+    }
+    file.lose(
+        "containerdConfigPatchesJSON6902",
+        "write mirrors as containerdConfigPatches, and other settings to a file with spec.files",
+    );
+    for (index, mut node) in nodes.into_iter().enumerate() {
+        draft.read_image(&node.take("image"), "kindest/node");
+        for (key, value) in node.take("labels").entries() {
+            draft.add_label(&format!("{key}={}", value.text().unwrap_or_default()), &[index]);
+        }
+        patches(&mut node, Some(index), &mut draft);
+        for item in node.take("extraPortMappings").list() {
+            port(&item, &mut draft);
+        }
+        for item in node.take("extraMounts").list() {
+            let mut mount = item.fields();
+            // They make no difference for a copy.
+            mount.ignore(&["readOnly", "selinuxRelabel", "propagation"]);
+            match (mount.take("hostPath").text(), mount.take("containerPath").text()) {
+                (Some(source), Some(path)) => draft.add_mount(&source, &path, &item, read),
+                _ => item.lose("expected hostPath and containerPath"),
+            }
+        }
+    }
+    draft
+}
+
+fn is_control_plane(node: &mut Fields) -> bool {
+    let role = node.take("role");
+    match role.text().as_deref() {
+        None | Some("control-plane") => true,
+        Some("worker") => false,
+        Some(other) => {
+            role.lose(format!("found {other}, expected control-plane or worker"));
+            false
+        }
+    }
+}
+
+fn networking<'a>(mut fields: Fields<'a>, draft: &mut Draft<'a>) {
+    let family = fields.take("ipFamily");
+    if family.text().is_some_and(|family| family != "ipv4") {
+        family.lose("clusters have only IPv4 addresses: remove it");
+    }
+    draft.publish_api_server(&fields.take("apiServerAddress"), &fields.take("apiServerPort"));
+    draft.set_range("podCIDR", &fields.take("podSubnet"));
+    draft.set_range("serviceCIDR", &fields.take("serviceSubnet"));
+    if fields.take("disableDefaultCNI").flag() == Some(true) {
+        draft.spec()["cni"]["type"] = "None".into();
+    }
+    let mode = fields.take("kubeProxyMode");
+    match mode.text().as_deref() {
+        None | Some("") => {}
+        Some("none") => draft.add(
+            Setting::entry(InitConfiguration, &["skipPhases"], mode.with("addon/kube-proxy".into())),
+            None,
+        ),
+        Some(_) => draft.add(Setting::new(KubeProxyConfiguration, &["mode"], mode), None),
+    }
+    fields.lose(
+        "dnsSearch",
+        "nodes search only the domain of their cluster: set dnsConfig.searches of your pods",
+    );
+}
+
+/// Returns a map as the value of an argument, such as `A=true,B=false`.
+fn joined<'a>(map: &Item<'a>) -> Option<Item<'a>> {
+    let pairs: Vec<String> =
+        map.entries().iter().filter_map(|(name, value)| Some(format!("{name}={}", value.text()?))).collect();
+    (!pairs.is_empty()).then(|| map.with(pairs.join(",").into()))
+}
+
+fn feature_gates<'a>(gates: &Item<'a>, draft: &mut Draft<'a>) {
+    let Some(argument) = joined(gates) else { return };
+    gates.note("the cluster does not start if its version of Kubernetes no longer has one of them");
+    for component in ["apiServer", "controllerManager", "scheduler"] {
+        draft.add(
+            Setting::argument(ClusterConfiguration, &[component, "extraArgs"], "feature-gates", &argument),
+            None,
+        );
+    }
+    for (name, value) in gates.entries() {
+        for target in [KubeletConfiguration, KubeProxyConfiguration] {
+            draft.add(Setting::new(target, &["featureGates", &name], value.clone()), None);
+        }
+    }
+}
+
+fn patches<'a>(fields: &mut Fields<'a>, node: Option<usize>, draft: &mut Draft<'a>) {
+    let (merges, operations) =
+        (fields.take("kubeadmConfigPatches").list(), fields.take("kubeadmConfigPatchesJSON6902").list());
+    for setting in merges
+        .iter()
+        .flat_map(kubeadm::of_merge_patch)
+        .chain(operations.iter().flat_map(kubeadm::of_json_patch))
+    {
+        draft.add(setting, node);
+    }
+}
+
+fn port(item: &Item, draft: &mut Draft) {
+    let mut fields = item.fields();
+    let [host_port, port] =
+        ["hostPort", "containerPort"].map(|name| fields.take(name).number().filter(|number| *number != 0));
+    let (address, protocol) = (fields.take("listenAddress").text(), fields.take("protocol").text());
+    if protocol.is_some_and(|protocol| !protocol.eq_ignore_ascii_case("TCP")) {
+        return item
+            .lose("only TCP ports are published: use the address of the node, which this computer reaches");
+    }
+    let (Some(host_port), Some(port)) = (host_port, port) else {
+        return item.lose("expected hostPort and containerPort: Seedbed chooses no random port");
+    };
+    let mut entry = json!({"hostPort": host_port, "port": port});
+    match address {
+        Some(address) => entry["address"] = address.into(),
+        None => item.note("only this computer reaches the port; for others, set listenAddress to 0.0.0.0"),
+    }
+    draft.add_port(entry, item);
+}

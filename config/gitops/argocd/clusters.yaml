@@ -1,0 +1,31 @@
+# One application for each folder in clusters/. Deleting this ApplicationSet deletes all of these clusters.
+apiVersion: argoproj.io/v1alpha1
+kind: ApplicationSet
+metadata:
+  name: clusters
+  labels:
+    seedbed.dev/source: this-repository
+spec:
+  goTemplate: true
+  goTemplateOptions: [missingkey=error]
+  generators:
+    - git:
+        repoURL: set-by-kustomization
+        revision: HEAD
+        directories:
+          - path: clusters/*
+        requeueAfterSeconds: 10
+  template:
+    metadata:
+      name: cluster-{{.path.basenameNormalized}}
+    spec:
+      project: default
+      source:
+        repoURL: set-by-kustomization
+        targetRevision: HEAD
+        path: "{{.path.path}}"
+      destination:
+        server: https://kubernetes.default.svc
+        namespace: default
+      syncPolicy:
+        automated: {prune: true, selfHeal: true}

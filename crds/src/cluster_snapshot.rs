@@ -1,0 +1,136 @@
+//! The `ClusterSnapshot`, and the fields with which other objects start from one.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::common::LocalReference;
+
+/// The disks of all machines of a cluster from one moment, with its keys and specs. It stays if the cluster is deleted.
+#[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[kube(
+    group = "seedbed.dev",
+    version = "v1alpha1",
+    kind = "ClusterSnapshot",
+    namespaced,
+    status = "ClusterSnapshotStatus",
+    derive = "PartialEq",
+    shortname = "csnap",
+    category = "seedbed",
+    doc = "The disks of all machines of a DevCluster from one moment, with its keys and specs.",
+    printcolumn(name = "Cluster", type_ = "string", json_path = ".status.cluster", description = "The DevCluster of which the snapshot was taken."),
+    printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status", description = "Whether the snapshot can be restored and cloned."),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "One word for the state, for display only."),
+    printcolumn(name = "Version", type_ = "string", json_path = ".status.version", description = "The Kubernetes version of the cluster."),
+    printcolumn(name = "Machines", type_ = "integer", json_path = ".status.machines", description = "The number of machines."),
+    printcolumn(name = "Size", type_ = "string", json_path = ".status.size", description = "The data on the disks."),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Host", type_ = "string", json_path = ".status.host", priority = 1, description = "The host that has the disks."),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
+    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
+    validation = Rule::new("self.spec == oldSelf.spec").message("the spec of a ClusterSnapshot cannot be changed: create another one")
+)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = ("has(self.clusterRef) != has(self.importHostRef)", "set clusterRef to the DevCluster of which to take the snapshot, such as {name: demo}, and do not set importHostRef beside it"))]
+pub struct ClusterSnapshotSpec {
+    /// The `DevCluster` of which to take the snapshot, in the same namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_ref: Option<LocalReference>,
+    /// The `HypervisorHost` to which `kubectl seedbed snapshot import` uploads the disks. Only that command sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub import_host_ref: Option<LocalReference>,
+}
+
+/// The observed state of a snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterSnapshotStatus {
+    /// The generation of the spec that this status describes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// The conditions of the snapshot. `Ready` summarizes them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+    /// One word for the state of the snapshot, for display only. Use the conditions in scripts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phase: Option<String>,
+    /// The `HypervisorHost` that has the disks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// The name of the cluster of which the snapshot was taken.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
+    /// The Kubernetes version of the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// The number of machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machines: Option<i32>,
+    /// The data on the disks, such as `3Gi`. It counts against the host's disk in full, even where the snapshot shares it with
+    /// machines or other snapshots.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub size: Option<String>,
+    /// When the snapshot was complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_at: Option<Time>,
+}
+
+/// The snapshot that a cluster starts from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterSource {
+    /// The `ClusterSnapshot`, in the same namespace. You can delete it once the cluster is Ready.
+    pub snapshot_ref: LocalReference,
+}
+
+/// The workers of a snapshot that a pool starts with.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PoolSource {
+    /// The name of a pool in the snapshot that `spec.source` of the cluster names.
+    #[schemars(length(min = 1, max = 50))]
+    pub pool: String,
+}
+
+/// The machine of a snapshot whose disks a machine starts with, and what the node on these disks keeps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MachineSource {
+    /// The `ClusterSnapshot`.
+    pub snapshot_ref: LocalReference,
+    /// The UID of the `ClusterSnapshot`.
+    #[serde(rename = "snapshotUID")]
+    #[schemars(length(max = 64))]
+    pub snapshot_uid: String,
+    /// The UID of the `DevMachine` that had the disks.
+    #[serde(rename = "machineUID")]
+    #[schemars(length(max = 64))]
+    pub machine_uid: String,
+    /// The UID of the `ClusterRestore` that created the machine. Absent in a clone that was not restored.
+    #[serde(rename = "restoreUID", default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub restore_uid: Option<String>,
+    /// The name of the node.
+    #[schemars(length(min = 1, max = 63))]
+    pub node_name: String,
+    /// The provider ID of the node.
+    #[serde(rename = "providerID")]
+    #[schemars(length(max = 320))]
+    pub provider_id: String,
+    /// The position of the machine's address in the node CIDR.
+    pub address_index: u32,
+    /// The position of the address of the control plane from whose data etcd is rebuilt.
+    pub etcd_address_index: u32,
+    /// The number of control planes in the snapshot.
+    pub control_plane_count: u32,
+    /// The node CIDR that the files on the disks name.
+    #[serde(rename = "nodeCIDR")]
+    #[schemars(length(max = 64))]
+    pub node_cidr: String,
+    /// The name or the address of the API server that they name.
+    #[schemars(length(max = 253))]
+    pub endpoint: String,
+    /// The DNS domain that Ingresses name.
+    #[schemars(length(max = 253))]
+    pub ingress_domain: String,
+}

@@ -1,0 +1,36 @@
+#!/bin/sh
+# Freezes the file systems on the guest's disks until the file thaw exists in the folder $1, and fails after $2 seconds. Because the guest
+# runs the script, the machine does not stay frozen if the operator dies.
+set -u
+folder=$1 deadline=$(($(date +%s) + $2))
+[ -d /run/seedbed ] || mkdir /run/seedbed
+# Nobody waits for an earlier script any more.
+for earlier in /run/seedbed/freeze.*/; do [ ! -d "$earlier" ] || [ "$earlier" = "$folder/" ] || : >"$earlier/abandoned"; done
+exec 9>/run/seedbed/freeze-lock
+flock 9
+mkdir -p "$folder"
+: >"$folder/mounts"
+finish() {
+  tac "$folder/mounts" | while read -r mount; do fsfreeze --unfreeze "$mount"; done
+  rm -rf "$folder"
+}
+trap finish EXIT
+# The latest mounts come first, because they can be stored in files of earlier ones.
+findmnt --raw --noheadings --types ext2,ext3,ext4,xfs,btrfs --options rw --output MAJ:MIN,TARGET |
+  awk '!seen[$1]++ { print $2 }' | tac >"$folder/found"
+while read -r escaped; do
+  mount=$(/usr/bin/printf '%b' "$escaped")
+  if fsfreeze --freeze "$mount"; then
+    echo "$mount" >>"$folder/mounts"
+  elif mountpoint --quiet "$mount"; then
+    exit 1
+  fi
+done <"$folder/found"
+: >"$folder/frozen"
+until [ -e "$folder/thaw" ]; do
+  if [ -e "$folder/abandoned" ] || [ "$(date +%s)" -ge "$deadline" ]; then
+    echo "the disks were not copied within $2 s" >&2
+    exit 1
+  fi
+  sleep 0.03
+done

@@ -1,0 +1,86 @@
+//! The job that makes the disks of a snapshot a node: of the same cluster after a restore, or of a clone in another network.
+
+use std::net::Ipv4Addr;
+
+use crate::job::JobFiles;
+use crate::shell;
+
+/// The first line of the job's script.
+pub const FIRST_LINE: &str = "job='resume'\n";
+
+/// The functions that replace addresses. They need `$root`, which is empty except in tests, `$pki` and `$work`.
+pub const READDRESS: &str = include_str!("readdress.sh");
+
+/// What a machine does about etcd.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// Its data becomes the new etcd.
+    First,
+    /// It discards its data and joins the first.
+    ControlPlane,
+    Worker,
+}
+
+/// Where a cluster is found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Location {
+    pub node_cidr: String,
+    /// The name or the address of the API server.
+    pub endpoint: String,
+    pub ingress_domain: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Resume {
+    pub role: Role,
+    /// The UID of the machine.
+    pub machine: String,
+    /// The UID of the restore or of the clone, which all its machines share.
+    pub operation: String,
+    pub node: String,
+    pub address: Ipv4Addr,
+    /// The address that moves between the control planes.
+    pub api_server: Ipv4Addr,
+    /// The address of the first control plane.
+    pub etcd_address: Ipv4Addr,
+    pub control_planes: u32,
+    /// What the disks name.
+    pub old: Location,
+    pub new: Location,
+}
+
+pub fn render(input: &Resume) -> JobFiles {
+    let role = match input.role {
+        Role::First => "first",
+        Role::ControlPlane => "control-plane",
+        Role::Worker => "worker",
+    };
+    let variables = shell::variables(&[
+        ("role", role),
+        ("machine", &input.machine),
+        ("operation", &input.operation),
+        ("node", &input.node),
+        ("address", &input.address.to_string()),
+        ("api_server", &input.api_server.to_string()),
+        ("etcd_address", &input.etcd_address.to_string()),
+        ("control_planes", &input.control_planes.to_string()),
+        ("old_cidr", &input.old.node_cidr),
+        ("old_endpoint", &input.old.endpoint),
+        ("old_ingress_domain", &input.old.ingress_domain),
+        ("node_cidr", &input.new.node_cidr),
+        ("endpoint", &input.new.endpoint),
+        ("ingress_domain", &input.new.ingress_domain),
+        ("root", ""),
+        ("pki", "/etc/kubernetes/pki"),
+        ("work", "/run/seedbed/resume"),
+    ]);
+    let parts = [
+        FIRST_LINE,
+        &variables,
+        include_str!("../functions.sh"),
+        READDRESS,
+        include_str!("etcd.sh"),
+        include_str!("resume.sh"),
+    ];
+    JobFiles { files: Vec::new(), script: parts.concat() }
+}

@@ -1,0 +1,130 @@
+# Makes the disks of a snapshot a node of this cluster. $role is first, control-plane or worker. It can run again after a failure or a power
+# cut.
+admin=(kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 20s --cache-dir "$work/cache")
+phase() { printf 'seedbed: phase %s\nafter %s s\n' "$1" "$SECONDS"; }
+
+# Lets containerd finish what the kubelet has asked for. A container whose start is canceled leaves a cgroup, for which each later start of
+# the kubelet waits for seconds.
+stop_kubelet() {
+  local idle=0 deadline=$((SECONDS + 30))
+  if systemctl kill --kill-whom main --signal SIGSTOP kubelet.service 2>/dev/null; then
+    while ((idle < 4 && SECONDS < deadline)); do
+      if grep -qsx runc /proc/[0-9]*/comm; then idle=0; else idle=$((idle + 1)); fi
+      sleep 0.1
+    done
+    systemctl kill --kill-whom main --signal SIGKILL kubelet.service || true
+  fi
+  systemctl stop kubelet.service
+}
+
+# A kubelet that has not reached the API server waits up to 30 s before it asks for its pods again. So that of the first control plane rests
+# from the start of the API server until the objects are right, but not for long: the API server may need another pod.
+never=$((1 << 30))
+kubelet_rests_until=$never
+start_kubelet() { systemctl start kubelet.service && kubelet_rests_until=$never; }
+rest_kubelet() { stop_kubelet && kubelet_rests_until=$((SECONDS + 30)); }
+
+# wait_for PROBLEM COMMAND...: runs the command until it succeeds.
+wait_for() {
+  local deadline=$((SECONDS + 900))
+  until "${@:2}" >"$work/output" 2>&1; do
+    ((SECONDS < deadline)) || fail "$1 within 900 s: $(tail -n 3 "$work/output")"
+    ((SECONDS < kubelet_rests_until)) || start_kubelet
+    sleep 0.3
+  done
+}
+
+# The kubelet starts at boot, with the old addresses and the old revisions of etcd.
+stop_node() {
+  local task
+  stop_kubelet
+  systemctl stop keepalived.service
+  systemctl start containerd.service
+  for task in $(ctr --namespace k8s.io tasks ls --quiet); do ctr --namespace k8s.io tasks kill --all --signal SIGKILL "$task" || true; done
+  wait_for 'the control plane did not stop' control_plane_is_stopped
+}
+
+has_identity() { [ "$(</proc/sys/kernel/hostname)" = "$node" ] && ip -oneline address show to "$address" | grep -q .; }
+
+# Testing the port is cheap, so kubectl runs only when something listens there.
+listens() { timeout 1 bash -c ": <\"/dev/tcp/$1/$2\""; }
+
+api_server_is_ready() { listens "$api_server" 6443 && "${admin[@]}" get --raw /readyz; }
+
+# The first control plane changes this ConfigMap after that of kube-proxy.
+has_new_configuration() {
+  listens "$api_server" 6443 && kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout 20s \
+    get --raw /api/v1/namespaces/kube-system/configmaps/kubeadm-config | grep -F "controlPlaneEndpoint: $endpoint:"
+}
+
+readdress_config_map() {
+  "${admin[@]}" --namespace "$1" get configmap "$2" --ignore-not-found --output json | readdress >"$work/object.json" || return
+  [ ! -s "$work/object.json" ] || "${admin[@]}" replace --validate=false --filename "$work/object.json"
+}
+
+rename_hosts() {
+  local kinds=ingresses.networking.k8s.io namespace name kind
+  if "${admin[@]}" get crd httproutes.gateway.networking.k8s.io >/dev/null 2>&1; then kinds+=,httproutes.gateway.networking.k8s.io; fi
+  "${admin[@]}" get "$kinds" --all-namespaces --output \
+    'jsonpath={range .items[*]}{.metadata.namespace} {.metadata.name} {.kind} {.spec}{"\n"}{end}' >"$work/routes" || return
+  while read -r namespace name kind _; do
+    "${admin[@]}" --namespace "$namespace" get "$kind" "$name" --output json |
+      sed "s/\([\".]\)${old_ingress_domain//./\\.}\"/\1$ingress_domain\"/g" | "${admin[@]}" replace --validate=false --filename - || return
+  done < <(grep -F "$old_ingress_domain\"" "$work/routes")
+}
+
+mkdir -p "$work"
+unmount() { ctr --namespace k8s.io images unmount --rm "$work/etcd-image" >/dev/null 2>&1 || true; }
+trap unmount EXIT
+moves=false
+[ "$old_cidr $old_endpoint" = "$node_cidr $endpoint" ] || moves=true
+
+phase stop
+# Objects name the source's nodes until their controllers have noticed.
+[ "$old_cidr" = "$node_cidr" ] || ip route replace unreachable "$old_cidr"
+stop_node
+if $moves; then
+  phase addresses
+  readdress_files
+fi
+if [ "$role" != worker ]; then
+  unmount
+  mount_etcd_image
+fi
+if [ "$role" = first ]; then
+  phase etcd
+  rebuild_etcd
+fi
+phase network
+wait_for "the machine did not get the name $node and the address $address" has_identity
+[ ! -e /etc/seedbed/pod-routes ] || systemctl restart seedbed-pod-network.service
+phase api-server
+[ "$role" = first ] || wait_for 'the first control plane did not start' has_new_configuration
+[ "$role" != control-plane ] || join_etcd
+start_kubelet
+[ "$role" != control-plane ] || wait_for 'this member of etcd did not get its vote' has_vote
+[ "$role" = worker ] || systemctl start keepalived.service
+if [ "$role" = first ]; then
+  wait_for 'etcd did not start' listens "$address" 2379
+  wait_for 'the API server did not start' listens "$address" 6443
+  rest_kubelet
+  phase ready
+  wait_for 'the API server did not become ready' api_server_is_ready
+  phase objects
+  if $moves; then
+    wait_for 'kube-proxy did not get the new address' readdress_config_map kube-system kube-proxy
+    wait_for 'kubeadm-config did not get the new address' readdress_config_map kube-system kubeadm-config
+    # It may have started with the old address. A new kubelet updates its files at once.
+    rest_kubelet
+    for task in $(running_containers kube-proxy); do ctr --namespace k8s.io tasks kill --signal SIGKILL "$task" || true; done
+  fi
+  start_kubelet
+  ! $moves || wait_for 'cluster-info did not get the new address' readdress_config_map kube-public cluster-info
+  # The webhook of an ingress controller refuses changes until its pod runs. One that never does must not cost the cluster.
+  deadline=$((SECONDS + 180))
+  until [ "$old_ingress_domain" = "$ingress_domain" ] || rename_hosts; do
+    ((SECONDS < deadline)) || { echo "seedbed: some Ingresses or HTTPRoutes keep the domain $old_ingress_domain" && break; }
+    sleep 2
+  done
+fi
+phase 'done'

@@ -1,0 +1,84 @@
+//! Decides how far a cluster has got with hibernating or waking.
+//!
+//! The cluster stores its stage, and each machine follows it. No spec changes, so a machine that a user has halted stays off after the
+//! cluster has woken.
+
+use jiff::SignedDuration;
+use seedbed_crds::conditions::Reason;
+use seedbed_crds::{HibernationStage as Stage, MachineRole};
+
+use crate::conditions::ReadySummary;
+
+/// How long a cluster that wakes may be unhealthy before its conditions say so.
+pub const WAKE_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+
+/// A machine that has not reported that it is off for hibernation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AwakeMachine {
+    pub name: String,
+    pub role: MachineRole,
+    pub deleting: bool,
+}
+
+/// What hibernation asks of a machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rest {
+    /// It is neither created nor started.
+    StayOff,
+    ShutDown,
+}
+
+/// Returns true in the stages in which the cluster does nothing but hibernate. A stage of a later version is one of them.
+pub fn is_resting(stage: Option<Stage>) -> bool {
+    stage.is_some_and(|stage| stage != Stage::Waking)
+}
+
+pub fn rest(stage: Option<Stage>, role: MachineRole) -> Option<Rest> {
+    match (stage?, role) {
+        (Stage::Waking, _) => None,
+        (Stage::StoppingWorkers, MachineRole::ControlPlane) | (Stage::Other(_), _) => Some(Rest::StayOff),
+        _ => Some(Rest::ShutDown),
+    }
+}
+
+/// Returns the next stage of a cluster that is to hibernate, and its summary. Stages never go back: a host that stops answering must
+/// neither start a control plane nor take memory that others now have.
+pub fn stop(stage: Option<Stage>, awake: &[AwakeMachine], cause: &str) -> (Stage, ReadySummary) {
+    // A deletion needs the cluster's API.
+    let first: Vec<_> =
+        awake.iter().filter(|machine| machine.role == MachineRole::Worker || machine.deleting).collect();
+    let waits_for = |machines: &[&AwakeMachine]| {
+        let others =
+            if machines.len() > 1 { format!(" and {} more", machines.len() - 1) } else { String::new() };
+        let name = machines.iter().map(|machine| machine.name.as_str()).min().unwrap_or_default();
+        ReadySummary::Progressing(
+            Reason::Hibernating,
+            format!("{cause}; waiting for {name}{others} to shut down"),
+        )
+    };
+    if awake.is_empty() || stage == Some(Stage::Hibernated) {
+        (Stage::Hibernated, ReadySummary::Degraded(Reason::Hibernated, cause.to_owned()))
+    } else if first.is_empty() || stage == Some(Stage::StoppingControlPlanes) {
+        (Stage::StoppingControlPlanes, waits_for(&awake.iter().collect::<Vec<_>>()))
+    } else {
+        (Stage::StoppingWorkers, waits_for(&first))
+    }
+}
+
+/// Returns the summary of a cluster that has been waking for so long; none if it is awake, and its own summary counts.
+pub fn while_waking(own: &ReadySummary, elapsed: SignedDuration) -> Option<ReadySummary> {
+    match own {
+        _ if elapsed >= WAKE_TIMEOUT => None,
+        ReadySummary::Progressing(..)
+        | ReadySummary::Unknown(..)
+        | ReadySummary::Degraded(Reason::Hibernated | Reason::EtcdQuorumLost, _) => Some(waking()),
+        ReadySummary::Ready | ReadySummary::Stalled(..) | ReadySummary::Degraded(..) => None,
+    }
+}
+
+pub fn waking() -> ReadySummary {
+    ReadySummary::Progressing(
+        Reason::Waking,
+        "the machines start, and their nodes are not Ready yet".to_owned(),
+    )
+}

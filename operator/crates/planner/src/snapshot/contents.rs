@@ -1,0 +1,119 @@
+//! What a snapshot contains besides disks and keys, and whether a cluster can use it.
+
+use std::collections::BTreeMap;
+
+use ipnet::Ipv4Net;
+use seedbed_crds::{
+    DevClusterSpec, DevMachineSpec, LocalReference, MachineRole, MachineSource, NodePoolSpec,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{ipam, names};
+
+/// The key of [`Contents`] in the snapshot's Secret.
+pub const CONTENTS_KEY: &str = "snapshot.json";
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Contents {
+    pub host: String,
+    /// Whether the machines are containers. Their disks do not boot as virtual machines, nor the other way around.
+    pub shares_kernel: bool,
+    pub namespace: String,
+    pub name: String,
+    pub cluster: DevClusterSpec,
+    pub pools: BTreeMap<String, NodePoolSpec>,
+    /// The version that the cluster ran.
+    pub version: String,
+    #[serde(rename = "nodeCIDR")]
+    pub node_cidr: Ipv4Net,
+    /// The machines that were nodes. The first is the control plane from whose data etcd is rebuilt.
+    pub machines: Vec<Member>,
+}
+
+/// A machine of a snapshot.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Member {
+    pub uid: String,
+    /// The index in its name.
+    pub index: u32,
+    pub address_index: u32,
+    pub node_name: String,
+    #[serde(rename = "providerID")]
+    pub provider_id: String,
+    pub spec: DevMachineSpec,
+    /// The annotations that describe its disks and its size.
+    pub annotations: BTreeMap<String, String>,
+}
+
+impl Member {
+    pub fn pool(&self) -> Option<&str> {
+        self.spec.pool_ref.as_ref().map(|pool| pool.name.as_str())
+    }
+
+    /// Returns the names of its volumes in the snapshot, the root disk first.
+    pub fn volumes(&self, snapshot_uid: &str) -> Vec<String> {
+        let positions = 0..=self.spec.machine.extra_disks.len();
+        positions.map(|position| names::snapshot_volume(snapshot_uid, &self.uid, position)).collect()
+    }
+}
+
+impl Contents {
+    pub fn volumes(&self, snapshot_uid: &str) -> Vec<String> {
+        self.machines.iter().flat_map(|member| member.volumes(snapshot_uid)).collect()
+    }
+
+    pub fn control_planes(&self) -> impl Iterator<Item = &Member> {
+        self.machines.iter().filter(|member| member.spec.role == MachineRole::ControlPlane)
+    }
+
+    /// Returns `spec.source` of a machine that starts with the member's disks.
+    pub fn source(&self, member: &Member, snapshot: &str, snapshot_uid: &str) -> MachineSource {
+        let endpoint = self.cluster.control_plane_endpoint.clone();
+        MachineSource {
+            snapshot_ref: LocalReference { name: snapshot.to_owned() },
+            snapshot_uid: snapshot_uid.to_owned(),
+            machine_uid: member.uid.clone(),
+            restore_uid: None,
+            node_name: member.node_name.clone(),
+            provider_id: member.provider_id.clone(),
+            address_index: member.address_index,
+            etcd_address_index: self.machines.first().unwrap_or(member).address_index,
+            control_plane_count: u32::try_from(self.control_planes().count()).unwrap_or(u32::MAX),
+            node_cidr: self.node_cidr.to_string(),
+            endpoint: endpoint.unwrap_or_else(|| ipam::api_server_address(&self.node_cidr).to_string()),
+            ingress_domain: names::ingress_domain(&self.namespace, &self.name),
+        }
+    }
+
+    /// Returns why a cluster with this spec on this host cannot run the snapshot's disks.
+    pub fn mismatch(&self, spec: &DevClusterSpec, host: &str) -> Option<String> {
+        if host != self.host {
+            return Some(format!(
+                "the snapshot is on host {}, and the cluster on {host}: use a cluster on that host, or move the snapshot with kubectl seedbed snapshot export and import",
+                self.host
+            ));
+        }
+        let own = &self.cluster;
+        let fields = [
+            ("network.podCIDR", own.network.pod_cidr == spec.network.pod_cidr),
+            ("network.serviceCIDR", own.network.service_cidr == spec.network.service_cidr),
+            ("network.dnsDomain", own.network.dns_domain == spec.network.dns_domain),
+            ("cni.type", own.cni.type_ == spec.cni.type_),
+            ("apiServer", own.api_server == spec.api_server),
+            ("kubeadm", own.kubeadm == spec.kubeadm),
+            ("controlPlane.machine", own.control_plane.machine == spec.control_plane.machine),
+            ("controlPlane.nodeTaints", own.control_plane.node_taints == spec.control_plane.node_taints),
+        ];
+        if let Some((field, _)) = fields.iter().find(|(_, is_same)| !is_same) {
+            return Some(format!(
+                "spec.{field} differs from that of the snapshot, and its nodes cannot change: use the same value, as kubectl seedbed cluster clone does"
+            ));
+        }
+        let requested = spec.network.node_cidr.as_ref().and_then(|cidr| cidr.parse::<Ipv4Net>().ok());
+        let (found, expected) =
+            (requested.map_or(ipam::NODE_PREFIX_LEN, |cidr| cidr.prefix_len()), self.node_cidr.prefix_len());
+        (found != expected).then(|| format!("spec.network.nodeCIDR: found a /{found}, expected a free /{expected}, as large as that of the snapshot"))
+    }
+}

@@ -1,0 +1,12 @@
+//! Snapshots of whole clusters: what one contains, how it is taken, and how a cluster returns to one.
+//!
+//! A restore and a clone work alike. Both create a machine for each one in the snapshot, which starts with its disks and keeps its
+//! node.
+
+mod contents;
+pub mod restore;
+pub mod take;
+#[cfg(test)]
+mod tests;
+
+pub use contents::{CONTENTS_KEY, Contents, Member};

@@ -1,0 +1,188 @@
+//! Decides the next effect on a restore.
+//!
+//! The machines are off before the snapshot of the present is taken, so that it has every write. They are deleted only while both
+//! snapshots are complete. Until then, a restore that fails or is deleted leaves the cluster as it was.
+
+use seedbed_crds::RestoreStage as Stage;
+use seedbed_crds::conditions::Reason;
+
+use crate::Observed;
+use crate::decision::{self, RequeueHint, Wait, stalled, unknown, wait};
+use crate::names::SUCCEEDED;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Lock {
+    Free,
+    Ours(Stage),
+    HeldBy(String),
+}
+
+/// The snapshot that an operation takes before it changes the cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum OwnSnapshot {
+    Missing,
+    /// It is not complete; with its message.
+    Pending(String),
+    /// It needs the user; with its message.
+    Stalled(String),
+    Complete,
+}
+
+/// A machine from before the restore.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OldMachine {
+    pub name: String,
+    pub is_off: Observed<bool>,
+    pub deleting: bool,
+}
+
+/// The progress of a machine that the restore has created.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NewMachine {
+    /// With the machine's name and message.
+    Starting(String),
+    Failed(String),
+    Started,
+}
+
+#[derive(Debug, Clone)]
+#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
+pub struct RestoreObservation {
+    pub has_finalizer: bool,
+    pub deleting: bool,
+    pub has_result: bool,
+    pub lock: Lock,
+    /// The stage in the status, as the controllers of the cluster see it.
+    pub announced: Option<Stage>,
+    /// Whether the cluster on which the restore has started is deleted.
+    pub cluster_gone: bool,
+    /// Why the restore cannot start or create machines.
+    pub obstacle: Option<Wait>,
+    /// Why it must not start now, although it could continue.
+    pub postponed: Option<Wait>,
+    pub old: Vec<OldMachine>,
+    /// Whether any of the old machines is a node with a disk.
+    pub has_data: bool,
+    pub undo: OwnSnapshot,
+    /// The address indices of the snapshot's machines that are not created yet.
+    pub missing: Vec<u32>,
+    pub new: Vec<NewMachine>,
+}
+
+crate::effect::effects! {
+    pub enum Effect of "ClusterRestore" {
+        AddFinalizer => "adding the finalizer",
+        AcquireLock(Stage) => "locking the cluster",
+        RecordStage(Stage) => "recording the next stage",
+        CreateUndoSnapshot => "taking a snapshot of the present",
+        DeleteMachines => "deleting the machines",
+        CreateMachines(Vec<u32>) => "creating the machines of the snapshot",
+        RecordResult(String) => "recording the result",
+        ReleaseLock => "unlocking the cluster",
+        RemoveFinalizer => "removing the finalizer",
+    }
+}
+
+pub type Decision = decision::Decision<Effect>;
+
+pub fn decide(observed: &RestoreObservation) -> Decision {
+    let stage = match observed.lock {
+        Lock::Ours(stage) => Some(stage),
+        // Somebody has deleted the lock.
+        Lock::Free | Lock::HeldBy(_) => observed.announced,
+    };
+    // A cluster without machines could not even be upgraded or scaled.
+    let must_continue = stage == Some(Stage::Replacing)
+        && observed.obstacle.as_ref().is_none_or(|obstacle| !obstacle.stalled);
+    if observed.has_result || observed.deleting && (!must_continue || observed.cluster_gone) {
+        return match observed.lock {
+            Lock::Ours(_) => Decision::Run(Effect::ReleaseLock),
+            _ if observed.has_finalizer => Decision::Run(Effect::RemoveFinalizer),
+            _ => Decision::Done,
+        };
+    }
+    if observed.cluster_gone {
+        return fail("the cluster was deleted during the restore".to_owned());
+    }
+    if let (None, Some(why)) = (stage, observed.obstacle.as_ref().or(observed.postponed.as_ref())) {
+        return Decision::Wait(why.clone());
+    }
+    match &observed.lock {
+        Lock::HeldBy(other) => {
+            wait(Reason::Queued, format!("waiting for {other} of the same cluster"), RequeueHint::Soon)
+        }
+        _ if !observed.has_finalizer => Decision::Run(Effect::AddFinalizer),
+        Lock::Free => Decision::Run(Effect::AcquireLock(stage.unwrap_or(Stage::Stopping))),
+        Lock::Ours(Stage::Other(stage)) => stalled(
+            Reason::OperatorOutdated,
+            format!("only a later version of the operator knows the stage {stage}: install that version"),
+        ),
+        // The controllers of the machines and pools follow the status.
+        Lock::Ours(stage) if observed.announced != Some(*stage) => progress("preparing the next stage"),
+        Lock::Ours(Stage::Stopping) => stop(observed),
+        Lock::Ours(Stage::Replacing) => replace(observed),
+        Lock::Ours(Stage::Starting) => start(&observed.new),
+    }
+}
+
+fn stop(observed: &RestoreObservation) -> Decision {
+    match &observed.obstacle {
+        Some(obstacle) if obstacle.stalled => {
+            return fail(format!("{}; the cluster was not changed", obstacle.message));
+        }
+        Some(obstacle) => return Decision::Wait(obstacle.clone()),
+        None => {}
+    }
+    for machine in &observed.old {
+        match &machine.is_off {
+            Observed::Unknown(why) => return unknown(Reason::HostUnreachable, why),
+            Observed::Known(false) => return progress(format!("powering {} off", machine.name)),
+            Observed::Known(true) => {}
+        }
+    }
+    match &observed.undo {
+        OwnSnapshot::Missing if observed.has_data => Decision::Run(Effect::CreateUndoSnapshot),
+        OwnSnapshot::Pending(message) => progress(format!("taking a snapshot of the present: {message}")),
+        OwnSnapshot::Stalled(message) => {
+            fail(format!("cannot take a snapshot of the present: {message}; the cluster was not changed"))
+        }
+        OwnSnapshot::Missing | OwnSnapshot::Complete => Decision::Run(Effect::RecordStage(Stage::Replacing)),
+    }
+}
+
+fn replace(observed: &RestoreObservation) -> Decision {
+    if let Some(obstacle) = &observed.obstacle {
+        return Decision::Wait(obstacle.clone());
+    }
+    if observed.old.iter().any(|machine| !machine.deleting) {
+        return Decision::Run(Effect::DeleteMachines);
+    }
+    // New machines take their names and addresses.
+    match (observed.old.first(), observed.missing.as_slice()) {
+        (Some(machine), _) => progress(format!("deleting {}", machine.name)),
+        (None, []) => Decision::Run(Effect::RecordStage(Stage::Starting)),
+        (None, missing) => Decision::Run(Effect::CreateMachines(missing.to_vec())),
+    }
+}
+
+fn start(machines: &[NewMachine]) -> Decision {
+    let mut starting = None;
+    for machine in machines {
+        match machine {
+            NewMachine::Failed(message) => {
+                return fail(format!("the machines were replaced, and one did not start: {message}"));
+            }
+            NewMachine::Starting(message) => starting = starting.or(Some(message)),
+            NewMachine::Started => {}
+        }
+    }
+    starting.map_or_else(|| Decision::Run(Effect::RecordResult(SUCCEEDED.to_owned())), progress)
+}
+
+fn progress(message: impl Into<String>) -> Decision {
+    wait(Reason::Restoring, message, RequeueHint::Soon)
+}
+
+fn fail(message: String) -> Decision {
+    Decision::Run(Effect::RecordResult(message))
+}

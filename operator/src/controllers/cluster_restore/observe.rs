@@ -1,0 +1,198 @@
+//! Observes a restore.
+
+use jiff::SignedDuration;
+use kube::ResourceExt;
+use seedbed_crds::conditions::{Reason, condition};
+use seedbed_crds::{ClusterRestore, DevCluster, DevMachine, NodePool, RestoreStage};
+use seedbed_hypervisor::PowerState;
+use seedbed_planner::decision::Wait;
+use seedbed_planner::snapshot::Contents;
+use seedbed_planner::snapshot::restore::{Lock, NewMachine, OldMachine, RestoreObservation};
+use seedbed_planner::{Observed, hibernation};
+
+use crate::cache::live;
+use crate::cluster_state::lock::{self, LockState};
+use crate::error::ReconcileError;
+use crate::hosts::guest::guest_of;
+use crate::kube_ext::metadata;
+use crate::reconcile::snapshots::{self, Source};
+use crate::reconcile::{ControllerContext, finalizer};
+use crate::resources::cluster::{hibernation_stage, is_initialized, missing_host};
+use crate::resources::conditions::HasConditions;
+use crate::resources::{machine, restore, snapshot};
+
+/// How long a restore waits for a started node to become Ready. It may not have been Ready in the snapshot either.
+const NODE_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+
+/// What the effects need.
+#[derive(Default)]
+pub struct Scope {
+    pub cluster: Option<DevCluster>,
+    pub source: Option<Source>,
+    pools: Vec<NodePool>,
+    /// The machines from before the restore.
+    pub old: Vec<DevMachine>,
+    pub lock_version: Option<String>,
+}
+
+impl Scope {
+    /// Returns the pool that takes the workers of this pool of the snapshot.
+    pub fn pool_for(&self, name: &str, contents: &Contents) -> Option<&NodePool> {
+        let is_own = self.cluster.as_ref().is_some_and(|cluster| cluster.name_any() == contents.name);
+        let inherits =
+            |pool: &&NodePool| !is_own && pool.spec.source.as_ref().is_some_and(|source| source.pool == name);
+        self.pools.iter().find(inherits).or_else(|| self.pools.iter().find(|pool| pool.name_any() == name))
+    }
+}
+
+pub async fn observe(
+    restore: &ClusterRestore,
+    ctx: &ControllerContext,
+) -> Result<(RestoreObservation, Scope), ReconcileError> {
+    let (namespace, name) = (metadata::namespace(restore), &restore.spec.cluster_ref.name);
+    let mut scope = Scope::default();
+    let mut started_on = restore::started_on(restore).map(str::to_owned);
+    let lock = match lock::state(&ctx.client, restore).await? {
+        LockState::Free => Lock::Free,
+        LockState::HeldBy(other) => Lock::HeldBy(other),
+        LockState::Ours(journal, version) => {
+            (scope.lock_version, started_on) = (version, Some(journal.cluster_uid));
+            Lock::Ours(journal.stage.unwrap_or(RestoreStage::Stopping))
+        }
+    };
+    let cluster =
+        ctx.caches.cluster(&namespace, name).filter(|found| found.metadata.deletion_timestamp.is_none());
+    let undo = snapshots::get(&namespace, &snapshots::name_before(restore), ctx).await?;
+    let mut observed = RestoreObservation {
+        has_finalizer: finalizer::is_set(restore),
+        deleting: restore.metadata.deletion_timestamp.is_some(),
+        has_result: restore::result(restore).is_some(),
+        lock,
+        announced: None,
+        cluster_gone: started_on.is_some() && cluster.as_ref().and_then(ResourceExt::uid) != started_on,
+        obstacle: None,
+        postponed: None,
+        old: Vec::new(),
+        has_data: false,
+        undo: snapshot::progress(undo.as_ref()),
+        missing: Vec::new(),
+        new: Vec::new(),
+    };
+    match cluster.filter(|_| !observed.has_result && !observed.cluster_gone) {
+        Some(cluster) => observe_cluster(restore, cluster, &mut observed, &mut scope, ctx).await?,
+        None => {
+            observed.obstacle = Some(Wait::stalled(
+                Reason::ClusterNotFound,
+                format!(
+                    "no DevCluster named {name} exists in this namespace: to get a deleted cluster back, clone the snapshot"
+                ),
+            ));
+        }
+    }
+    Ok((observed, scope))
+}
+
+async fn observe_cluster(
+    restore: &ClusterRestore,
+    cluster: DevCluster,
+    observed: &mut RestoreObservation,
+    scope: &mut Scope,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
+    let mut cached = ctx.caches.restores_of(&cluster);
+    observed.announced = cached.find(|found| found.uid() == restore.uid()).as_ref().and_then(restore::stage);
+    let machines = live::machines(&ctx.client, &cluster).await?;
+    let (new, old): (Vec<_>, Vec<_>) =
+        machines.into_iter().partition(|found| restore::has_created(restore, found));
+    observed.new = new.iter().map(|found| new_machine(found, ctx)).collect();
+    observed.has_data = machine::control_planes(&old).into_iter().any(machine::has_data);
+    for found in &old {
+        let is_stopping = observed.lock == Lock::Ours(RestoreStage::Stopping);
+        let is_off = if is_stopping { is_off(found, &cluster, ctx).await } else { Observed::NOT_READ };
+        observed.old.push(OldMachine {
+            name: found.name_any(),
+            is_off,
+            deleting: found.metadata.deletion_timestamp.is_some(),
+        });
+    }
+    scope.old = old;
+    scope.pools = ctx.caches.pools_of_cluster(&cluster);
+    scope.pools.retain(|pool| pool.metadata.deletion_timestamp.is_none());
+    scope.cluster = Some(cluster.clone());
+    if observed.lock == Lock::Ours(RestoreStage::Starting) {
+        return Ok(());
+    }
+    observed.postponed = postponed(&cluster, ctx).await?;
+    match snapshots::load(&restore.spec.snapshot_ref.name, &cluster, restore, ctx).await? {
+        Ok(source) => {
+            observed.obstacle = obstacle(&source, &cluster, scope, ctx).await?;
+            observed.missing = source.missing(&new).map(|member| member.address_index).collect();
+            scope.source = Some(source);
+        }
+        Err(why) => observed.obstacle = Some(why),
+    }
+    Ok(())
+}
+
+async fn postponed(cluster: &DevCluster, ctx: &ControllerContext) -> Result<Option<Wait>, ReconcileError> {
+    let allocations = ctx.cluster_state.allocations(cluster).await?.map(|stored| stored.allocations);
+    Ok(if cluster.spec.paused {
+        Some(Wait::new(Reason::Paused, "spec.paused of the DevCluster is true"))
+    } else if hibernation::is_resting(hibernation_stage(cluster)) {
+        Some(Wait::stalled(
+            Reason::Hibernated,
+            format!("the cluster hibernates: run kubectl seedbed cluster wake {}", cluster.name_any()),
+        ))
+    } else if !is_initialized(cluster, allocations.as_ref()) {
+        Some(Wait::new(Reason::NotInitialized, "waiting until the cluster's control plane is initialized"))
+    } else if allocations.and_then(|found| found.recovery).is_some_and(|recovery| !recovery.succeeded) {
+        Some(Wait::stalled(
+            Reason::RecoveringEtcd,
+            "etcd is being rebuilt: wait, or remove spec.controlPlane.recoverFrom of the DevCluster",
+        ))
+    } else {
+        None
+    })
+}
+
+/// Returns why the snapshot, which is complete, cannot be restored in this cluster.
+async fn obstacle(
+    source: &Source,
+    cluster: &DevCluster,
+    scope: &Scope,
+    ctx: &ControllerContext,
+) -> Result<Option<Wait>, ReconcileError> {
+    let keys = ctx.cluster_state.pki(cluster).await?;
+    if keys.is_none_or(|keys| keys.ca != source.keys.ca) {
+        let message = "the snapshot is of a cluster with other keys: use a snapshot of this cluster, or create a cluster from this one with kubectl seedbed cluster clone";
+        return Ok(Some(Wait::stalled(Reason::SnapshotUnusable, message)));
+    }
+    let mut pools = source.contents.machines.iter().filter_map(|member| member.pool());
+    Ok(pools.find(|name| scope.pool_for(name, &source.contents).is_none()).map(|name| {
+        let message = format!("the snapshot has workers of NodePool {name}, which the cluster does not have: create it, as kubectl seedbed snapshot restore does");
+        Wait::stalled(Reason::SnapshotUnusable, message)
+    }))
+}
+
+/// Asks the host, because the status of a machine can be older than its last start.
+async fn is_off(machine: &DevMachine, cluster: &DevCluster, ctx: &ControllerContext) -> Observed<bool> {
+    let Some(host) = ctx.caches.host_of(cluster) else { return Observed::unknown(missing_host(cluster)) };
+    let hypervisor = ctx.hosts.hypervisor(&host);
+    let (name, owner, _) = guest_of(machine, cluster, hypervisor.clone(), &ctx.clock);
+    Observed::from(hypervisor.domain(&name).await).map(|domain| {
+        let running = domain.filter(|domain| domain.power != PowerState::Off);
+        running.and_then(|domain| domain.owner).is_none_or(|found| !found.same_machine(&owner))
+    })
+}
+
+fn new_machine(machine: &DevMachine, ctx: &ControllerContext) -> NewMachine {
+    let message = machine.condition(condition::READY).map_or("creating the machine", |ready| &ready.message);
+    let message = format!("{}: {message}", machine.name_any());
+    let finished = machine::bootstrap(machine).and_then(|bootstrap| bootstrap.finished_at.as_ref());
+    let is_overdue = finished.is_some_and(|at| ctx.clock.now().duration_since(at.0).abs() >= NODE_TIMEOUT);
+    match machine::is_bootstrapped(machine) {
+        true if machine::is_working(machine) || is_overdue => NewMachine::Started,
+        false if !machine::can_still_join(machine) => NewMachine::Failed(message),
+        _ => NewMachine::Starting(message),
+    }
+}

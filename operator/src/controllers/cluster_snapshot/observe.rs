@@ -1,0 +1,161 @@
+//! Observes a snapshot.
+
+use kube::ResourceExt;
+use kube::api::ListParams;
+use seedbed_crds::conditions::Reason;
+use seedbed_crds::{ClusterRestore, ClusterSnapshot, DevCluster, DevMachine};
+use seedbed_hypervisor::{CopyMethod, HypervisorError};
+use seedbed_planner::decision::{RequeueHint, Wait};
+use seedbed_planner::snapshot::Contents;
+use seedbed_planner::snapshot::take::{Disks, Lock, SnapshotDeletion, SnapshotObservation, State};
+use seedbed_planner::{Observed, names};
+
+use super::plan::{self, Plan};
+use crate::cache::live;
+use crate::cluster_state::lock::{self, LockState};
+use crate::cluster_state::snapshot_secret;
+use crate::error::ReconcileError;
+use crate::kube_ext::metadata;
+use crate::reconcile::snapshots::{name_before, volume_sizes};
+use crate::reconcile::{ControllerContext, finalizer};
+use crate::resources::cluster::is_initialized;
+use crate::resources::{machine, restore, snapshot};
+
+/// The space that a snapshot leaves to the machines. With reflinks, each of their next writes takes some.
+const RESERVE_BYTES: u64 = 1 << 30;
+
+/// What the effects and the status need.
+#[derive(Default)]
+pub struct Details {
+    /// What a snapshot that is not complete would contain now.
+    pub plan: Option<Plan>,
+    pub stored: Option<Contents>,
+    pub size_bytes: Option<u64>,
+}
+
+pub async fn observe(
+    snapshot: &ClusterSnapshot,
+    details: &mut Details,
+    ctx: &ControllerContext,
+) -> Result<SnapshotObservation, ReconcileError> {
+    // The machines are read after the lock, which keeps them from changing.
+    let lock = lock_state(snapshot, ctx).await?;
+    let annotated = snapshot::was_taken(snapshot);
+    let state = match (snapshot_secret::load(&ctx.client, snapshot).await?, &snapshot.spec.cluster_ref) {
+        (Some((contents, _)), _) => stored(snapshot, contents, details, ctx).await,
+        (None, _) if annotated => State::SecretLost(snapshot_secret::name(snapshot)),
+        (None, None) => {
+            let message = "waiting for kubectl seedbed snapshot import; if that has ended, delete the snapshot and import it again";
+            State::Blocked(Wait { requeue: RequeueHint::Soon, ..Wait::new(Reason::TakingSnapshot, message) })
+        }
+        (None, Some(cluster)) => match plan::load(snapshot, &cluster.name, ctx).await? {
+            Ok(plan) => State::Pending(disks(details.plan.insert(plan)).await.into()),
+            Err(why) => State::Blocked(why),
+        },
+    };
+    let host = details.plan.as_ref().map(|plan| plan.contents.host.as_str());
+    Ok(SnapshotObservation {
+        has_finalizer: finalizer::is_set(snapshot),
+        lock,
+        state,
+        host_recorded: snapshot::host(snapshot) == host,
+        annotated,
+    })
+}
+
+async fn lock_state(snapshot: &ClusterSnapshot, ctx: &ControllerContext) -> Result<Lock, ReconcileError> {
+    Ok(match snapshot::operation(snapshot) {
+        _ if snapshot.spec.cluster_ref.is_none() => Lock::Free,
+        Some(uid) if lock::is_held_by(&ctx.client, snapshot, uid).await? => Lock::OfOperation,
+        Some(_) => Lock::OperationEnded,
+        None => match lock::state(&ctx.client, snapshot).await? {
+            LockState::Free => Lock::Free,
+            LockState::Ours(..) => Lock::Ours,
+            LockState::HeldBy(other) => Lock::HeldBy(other),
+        },
+    })
+}
+
+async fn stored(
+    snapshot: &ClusterSnapshot,
+    contents: Contents,
+    details: &mut Details,
+    ctx: &ControllerContext,
+) -> State {
+    let contents = details.stored.insert(contents);
+    let Some(host) = ctx.caches.host(&contents.host) else {
+        return State::Stored(Observed::unknown(format!("HypervisorHost {} does not exist", contents.host)));
+    };
+    let sizes =
+        volume_sizes(&contents.volumes(&metadata::uid(snapshot)), ctx.hosts.hypervisor(&host).as_ref()).await;
+    details.size_bytes = sizes.as_ref().ok().map(|sizes| sizes.values().flatten().sum());
+    let missing = sizes
+        .map(|sizes| sizes.into_iter().filter_map(|(name, size)| size.is_none().then_some(name)).collect());
+    State::Stored(missing.into())
+}
+
+async fn disks(plan: &Plan) -> Result<Disks, HypervisorError> {
+    let host = plan.hypervisor.host().await?;
+    let mut disks =
+        Disks { copied: true, needed_bytes: RESERVE_BYTES, available_bytes: host.pool_available_bytes };
+    for (volume, copy) in plan.copies.iter().flat_map(|machine| &machine.volumes) {
+        disks.copied &= plan.hypervisor.volume(copy).await?.is_some_and(|copy| copy.complete);
+        if host.disk_copies != CopyMethod::Reflink {
+            disks.needed_bytes +=
+                plan.hypervisor.volume(volume).await?.map_or(0, |volume| volume.allocation_bytes);
+        }
+    }
+    Ok(disks)
+}
+
+pub async fn deletion(
+    snapshot: &ClusterSnapshot,
+    ctx: &ControllerContext,
+) -> Result<SnapshotDeletion, ReconcileError> {
+    let prefix = names::snapshot_volume_prefix(&metadata::uid(snapshot));
+    let volumes = match snapshot::host(snapshot).map(|name| (name, ctx.caches.host(name))) {
+        None => Observed::Known(Vec::new()),
+        Some((name, None)) => Observed::unknown(format!(
+            "HypervisorHost {name} does not exist: create it again to delete the volumes there, or remove the finalizer to leave them"
+        )),
+        Some((_, Some(host))) => {
+            Observed::from(ctx.hosts.hypervisor(&host).inventory().await).map(|inventory| {
+                let names = inventory.volumes.into_iter().map(|volume| volume.name);
+                names.filter(|name| name.starts_with(&prefix)).collect()
+            })
+        }
+    };
+    Ok(SnapshotDeletion {
+        holds_lock: lock_state(snapshot, ctx).await? == Lock::Ours,
+        users: users(snapshot, ctx).await?,
+        volumes,
+        has_secret: snapshot_secret::exists(&ctx.client, snapshot).await?,
+    })
+}
+
+/// Returns the objects that need the snapshot. It reads the API server, and machines last, because the others create them.
+async fn users(snapshot: &ClusterSnapshot, ctx: &ControllerContext) -> Result<Vec<String>, ReconcileError> {
+    let (namespace, name, all) = (metadata::namespace(snapshot), snapshot.name_any(), ListParams::default());
+    let restores = live::list::<ClusterRestore>(&ctx.client, &namespace, &all).await?;
+    let restores = restores.iter().filter(|found| {
+        (found.spec.snapshot_ref.name == name || name_before(*found) == name)
+            && restore::result(found).is_none()
+            && snapshot::is_available_to(snapshot, *found)
+    });
+    let clusters = live::list::<DevCluster>(&ctx.client, &namespace, &all).await?;
+    let clusters = clusters.iter().filter(|found| {
+        found.spec.source.as_ref().is_some_and(|source| source.snapshot_ref.name == name)
+            && !is_initialized(found, None)
+            && snapshot::is_available_to(snapshot, *found)
+    });
+    let machines = live::list::<DevMachine>(&ctx.client, &namespace, &all).await?;
+    let machines = machines.iter().filter(|found| {
+        found.spec.source.as_ref().is_some_and(|source| source.snapshot_uid == metadata::uid(snapshot))
+            && machine::bootstrap(found).is_none()
+    });
+    Ok(restores
+        .map(metadata::describe)
+        .chain(clusters.map(metadata::describe))
+        .chain(machines.map(metadata::describe))
+        .collect())
+}

@@ -1,0 +1,136 @@
+//! What a snapshot of a cluster would contain now.
+
+use std::sync::Arc;
+
+use kube::ResourceExt;
+use seedbed_crds::conditions::Reason;
+use seedbed_crds::{BootstrapPhase, ClusterSnapshot, DevCluster, DevMachine, DevMachineSpec, MachineRole};
+use seedbed_hypervisor::{DiskCopies, Hypervisor};
+use seedbed_pki::ClusterPki;
+use seedbed_planner::allocation::Allocations;
+use seedbed_planner::decision::{RequeueHint, Wait};
+use seedbed_planner::names;
+use seedbed_planner::snapshot::{Contents, Member};
+
+use crate::cache::live;
+use crate::capabilities;
+use crate::error::ReconcileError;
+use crate::hosts::guest::guest_of;
+use crate::kube_ext::metadata;
+use crate::reconcile::ControllerContext;
+use crate::resources::cluster::{is_initialized, missing_host};
+use crate::resources::{machine, snapshot, worker_version};
+
+pub struct Plan {
+    pub cluster: DevCluster,
+    pub hypervisor: Arc<dyn Hypervisor>,
+    pub contents: Contents,
+    pub keys: Arc<ClusterPki>,
+    pub copies: Vec<DiskCopies>,
+}
+
+/// Returns why the snapshot has to wait if the cluster is not in a state that could be restored.
+pub async fn load(
+    snapshot: &ClusterSnapshot,
+    cluster: &str,
+    ctx: &ControllerContext,
+) -> Result<Result<Plan, Wait>, ReconcileError> {
+    let namespace = metadata::namespace(snapshot);
+    let Some(cluster) =
+        ctx.caches.cluster(&namespace, cluster).filter(|found| found.metadata.deletion_timestamp.is_none())
+    else {
+        let message = format!("no DevCluster named {cluster} exists in this namespace");
+        return Ok(Err(Wait::stalled(Reason::ClusterNotFound, message)));
+    };
+    let stored = ctx.cluster_state.allocations(&cluster).await?.map(|stored| stored.allocations);
+    let Some(allocations) = stored.filter(|allocations| is_initialized(&cluster, Some(allocations))) else {
+        return Ok(Err(Wait::new(
+            Reason::NotInitialized,
+            "waiting until the cluster's control plane is initialized",
+        )));
+    };
+    let Some(keys) = ctx.cluster_state.pki(&cluster).await? else {
+        return Ok(Err(Wait::stalled(
+            Reason::ClusterKeysMissing,
+            "a Secret with the cluster's keys does not exist",
+        )));
+    };
+    let Some(host) = ctx.caches.host_of(&cluster) else {
+        return Ok(Err(Wait::stalled(Reason::HostNotFound, missing_host(&cluster))));
+    };
+    let mut machines = live::machines(&ctx.client, &cluster).await?;
+    // An operation has its own reasons to go on, and its cluster may be ruined.
+    if let (None, Some(changing)) =
+        (snapshot::operation(snapshot), machines.iter().find(|found| is_changing(found)))
+    {
+        let message = format!("waiting until {} has joined or left the cluster", changing.name_any());
+        return Ok(Err(Wait { requeue: RequeueHint::Soon, ..Wait::new(Reason::TakingSnapshot, message) }));
+    }
+    machines.retain(machine::has_data);
+    // A control plane that has failed can lack the last writes.
+    machines.sort_by_key(|found| {
+        (found.spec.role == MachineRole::Worker, !machine::has_ready_node(found), found.name_any())
+    });
+    let members: Option<Vec<_>> = machines.iter().map(|found| member(found, &allocations)).collect();
+    let Some(members) = members else {
+        return Ok(Err(Wait::new(
+            Reason::AllocationsUnusable,
+            "waiting until the cluster has restored its allocations",
+        )));
+    };
+    if machine::control_planes(&machines).is_empty() {
+        return Ok(Err(Wait::stalled(
+            Reason::NotInitialized,
+            "no control plane machine has the cluster's data",
+        )));
+    }
+    let (capabilities, hypervisor) = (capabilities::of(&host.spec), ctx.hosts.hypervisor(&host));
+    let copies = machines.iter().zip(&members).map(|(found, member)| {
+        let (domain, owner, _) = guest_of(found, &cluster, hypervisor.clone(), &ctx.clock);
+        let volumes = machine::disk_volumes(found, capabilities.needs_short_volume_names).into_iter();
+        DiskCopies { domain, owner, volumes: volumes.zip(member.volumes(&metadata::uid(snapshot))).collect() }
+    });
+    let copies = copies.collect();
+    let reported = cluster.status.as_ref().and_then(|status| status.version.as_deref());
+    let version =
+        worker_version::control_plane_kubelet(&machines).or(reported).unwrap_or(&cluster.spec.version);
+    let contents = Contents {
+        host: host.name_any(),
+        shares_kernel: capabilities.shares_kernel,
+        namespace,
+        name: cluster.name_any(),
+        cluster: cluster.spec.clone(),
+        pools: ctx
+            .caches
+            .pools_of_cluster(&cluster)
+            .into_iter()
+            .map(|pool| (pool.name_any(), pool.spec))
+            .collect(),
+        version: version.to_owned(),
+        node_cidr: allocations.node_cidr,
+        machines: members,
+    };
+    Ok(Ok(Plan { cluster, hypervisor, contents, keys, copies }))
+}
+
+fn is_changing(machine: &DevMachine) -> bool {
+    machine.metadata.deletion_timestamp.is_some()
+        || machine::bootstrap(machine).is_some_and(|bootstrap| bootstrap.phase == BootstrapPhase::Started)
+        || machine::is_resuming(machine) && machine::can_still_join(machine)
+}
+
+fn member(machine: &DevMachine, allocations: &Allocations) -> Option<Member> {
+    let (name, uid) = (machine.name_any(), metadata::uid(machine));
+    let allocation = allocations.machine(&name, &uid)?;
+    let mut annotations = machine.annotations().clone();
+    annotations.retain(|key, _| [names::TEMPLATE_ANNOTATION, names::SIZE_ANNOTATION].contains(&key.as_str()));
+    Some(Member {
+        index: name.rsplit('-').next()?.parse().ok()?,
+        address_index: allocation.host_index,
+        node_name: machine.node_name().to_owned(),
+        provider_id: machine::provider_id(machine, allocation),
+        spec: DevMachineSpec { source: None, ..machine.spec.clone() },
+        annotations,
+        uid,
+    })
+}

@@ -1,0 +1,184 @@
+//! What restores, clones and upgrades do with snapshots: take one, load one, and create its machines.
+
+use std::collections::BTreeMap;
+
+use kube::api::{ObjectMeta, PostParams};
+use kube::{Api, Resource, ResourceExt};
+use seedbed_crds::conditions::Reason;
+use seedbed_crds::{
+    ClusterRestore, ClusterSnapshot, ClusterSnapshotSpec, DesiredPowerState, DevCluster, DevMachine,
+    DevMachineSpec, LocalReference, MachineSource, NetworkConnection, NodePool,
+};
+use seedbed_hypervisor::{Hypervisor, HypervisorError};
+use seedbed_pki::ClusterPki;
+use seedbed_planner::decision::{RequeueHint, Wait};
+use seedbed_planner::names;
+use seedbed_planner::snapshot::restore::OwnSnapshot;
+use seedbed_planner::snapshot::{Contents, Member};
+
+use crate::cluster_state::lock::Operation;
+use crate::cluster_state::snapshot_secret;
+use crate::error::ReconcileError;
+use crate::kube_ext::metadata;
+use crate::reconcile::ControllerContext;
+use crate::resources::cluster::{host_ref, missing_host};
+use crate::resources::{machine, snapshot};
+
+/// The hash of settings that no spec has, so that a machine from a snapshot gets the cluster's current ones.
+const SETTINGS_OF_SNAPSHOT: &str = "v2-snapshot";
+
+/// A complete snapshot that fits a cluster.
+pub struct Source {
+    snapshot: ClusterSnapshot,
+    pub contents: Contents,
+    pub keys: ClusterPki,
+}
+
+/// Reads the snapshot from the API server. Returns none if it does not exist.
+pub async fn get(
+    namespace: &str,
+    name: &str,
+    ctx: &ControllerContext,
+) -> Result<Option<ClusterSnapshot>, ReconcileError> {
+    let found = Api::<ClusterSnapshot>::namespaced(ctx.client.clone(), namespace).get_opt(name).await;
+    found.map_err(|error| ReconcileError::api(format!("ClusterSnapshot {namespace}/{name}: get"), error))
+}
+
+/// Loads the snapshot from which `user` creates machines of the cluster, or returns why it cannot.
+pub async fn load(
+    name: &str,
+    cluster: &DevCluster,
+    user: &(impl Resource + Sync),
+    ctx: &ControllerContext,
+) -> Result<Result<Source, Wait>, ReconcileError> {
+    let unusable = |why: &str| {
+        Ok(Err(Wait::stalled(Reason::SnapshotUnusable, format!("ClusterSnapshot {name}: {why}"))))
+    };
+    let Some(snapshot) = get(&metadata::namespace(cluster), name, ctx).await? else {
+        let message = format!("no ClusterSnapshot named {name} exists in this namespace");
+        return Ok(Err(Wait::stalled(Reason::SnapshotNotFound, message)));
+    };
+    if !snapshot::is_available_to(&snapshot, user) {
+        return unusable("it is being deleted");
+    }
+    let (contents, keys) =
+        match (snapshot_secret::load(&ctx.client, &snapshot).await, snapshot::progress(Some(&snapshot))) {
+            (Ok(Some(stored)), _) => stored,
+            (Err(error), _) if error.is_permanent() && !error.is_newer_format() => {
+                return unusable(&error.to_string());
+            }
+            (Err(error), _) => return Err(error),
+            (Ok(None), OwnSnapshot::Stalled(why)) => return unusable(&why),
+            (Ok(None), OwnSnapshot::Complete) => return unusable("its Secret no longer exists"),
+            (Ok(None), _) => {
+                let message = format!("waiting until ClusterSnapshot {name} is complete");
+                return Ok(Err(Wait {
+                    requeue: RequeueHint::Soon,
+                    ..Wait::new(Reason::TakingSnapshot, message)
+                }));
+            }
+        };
+    let Some(host) = ctx.caches.host_of(cluster) else {
+        return Ok(Err(Wait::stalled(Reason::HostNotFound, missing_host(cluster))));
+    };
+    if let Some(why) = contents.mismatch(&cluster.spec, &host.name_any()) {
+        return unusable(&why);
+    }
+    match volume_sizes(&contents.volumes(&metadata::uid(&snapshot)), ctx.hosts.hypervisor(&host).as_ref())
+        .await
+    {
+        Err(error) => Ok(Err(Wait::unknown(Reason::HostUnreachable, error.to_string()))),
+        Ok(sizes) => match sizes.iter().find(|(_, size)| size.is_none()) {
+            Some((volume, _)) => unusable(&format!("the host no longer has volume {volume}")),
+            None => Ok(Ok(Source { snapshot, contents, keys })),
+        },
+    }
+}
+
+/// Returns the space that each volume takes; none for one that is missing or incomplete.
+pub async fn volume_sizes(
+    volumes: &[String],
+    host: &dyn Hypervisor,
+) -> Result<BTreeMap<String, Option<u64>>, HypervisorError> {
+    let mut sizes = BTreeMap::new();
+    for name in volumes {
+        let found = host.volume(name).await?.filter(|volume| volume.complete);
+        sizes.insert(name.clone(), found.map(|volume| volume.allocation_bytes));
+    }
+    Ok(sizes)
+}
+
+impl Source {
+    /// Returns the members for which none of the machines was created.
+    pub fn missing<'a>(&'a self, machines: &'a [DevMachine]) -> impl Iterator<Item = &'a Member> {
+        let taken = |member: &Member| {
+            machines
+                .iter()
+                .flat_map(|found| &found.spec.source)
+                .any(|source| source.machine_uid == member.uid)
+        };
+        self.contents.machines.iter().filter(move |member| !taken(member))
+    }
+
+    /// Creates the machine that starts with the member's disks. `pool` is that of a worker.
+    pub async fn create_machine(
+        &self,
+        member: &Member,
+        cluster: &DevCluster,
+        pool: Option<&NodePool>,
+        restore: Option<&ClusterRestore>,
+        ctx: &ControllerContext,
+    ) -> Result<(), ReconcileError> {
+        let source = self.contents.source(member, &self.snapshot.name_any(), &metadata::uid(&self.snapshot));
+        let spec = DevMachineSpec {
+            cluster_ref: LocalReference { name: cluster.name_any() },
+            pool_ref: pool.map(|pool| LocalReference { name: pool.name_any() }),
+            host_ref: host_ref(cluster),
+            source: Some(MachineSource { restore_uid: restore.and_then(ResourceExt::uid), ..source }),
+            power_state: DesiredPowerState::default(),
+            network: NetworkConnection::default(),
+            ..member.spec.clone()
+        };
+        let mut annotations = member.annotations.clone();
+        annotations.insert(names::SETTINGS_ANNOTATION.to_owned(), SETTINGS_OF_SNAPSHOT.to_owned());
+        if restore.is_some() {
+            annotations.insert(
+                names::RESTORED_ANNOTATION.to_owned(),
+                cluster.metadata.generation.unwrap_or_default().to_string(),
+            );
+        }
+        let machine = machine::new(cluster, pool, member.index, spec, annotations);
+        let created = Api::namespaced(ctx.client.clone(), &metadata::namespace(cluster))
+            .create(&PostParams::default(), &machine)
+            .await;
+        created
+            .map(drop)
+            .map_err(|error| ReconcileError::api(format!("DevMachine {}: create", machine.name_any()), error))
+    }
+}
+
+/// Returns the name of the snapshot that an operation takes before it changes its cluster.
+pub fn name_before(operation: &impl Operation) -> String {
+    names::snapshot_before(&metadata::name(operation), &metadata::uid(operation))
+}
+
+/// Creates that snapshot. It has no owner, so that it outlives the operation and the cluster.
+pub async fn create_before(
+    operation: &(impl Operation + Sync),
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
+    let cluster_ref = Some(LocalReference { name: operation.cluster().to_owned() });
+    let name = name_before(operation);
+    let mut snapshot =
+        ClusterSnapshot::new(&name, ClusterSnapshotSpec { cluster_ref, import_host_ref: None });
+    snapshot.metadata = ObjectMeta {
+        labels: Some(metadata::managed_labels(operation.cluster())),
+        annotations: Some([(names::OPERATION_ANNOTATION.to_owned(), metadata::uid(operation))].into()),
+        finalizers: Some(vec![names::FINALIZER.to_owned()]),
+        ..snapshot.metadata
+    };
+    let created = Api::namespaced(ctx.client.clone(), &metadata::namespace(operation))
+        .create(&PostParams::default(), &snapshot)
+        .await;
+    created.map(drop).map_err(|error| ReconcileError::api(format!("ClusterSnapshot {name}: create"), error))
+}

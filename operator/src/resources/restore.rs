@@ -1,0 +1,28 @@
+//! Questions about a `ClusterRestore`.
+
+use kube::ResourceExt;
+use seedbed_crds::{ClusterRestore, DevMachine, RestoreStage};
+use seedbed_planner::names;
+
+/// Returns how a restore has ended; none before that.
+pub fn result(restore: &ClusterRestore) -> Option<&str> {
+    restore.annotations().get(names::RESULT_ANNOTATION).map(String::as_str)
+}
+
+/// Returns the stage of a restore that has started and not ended.
+pub fn stage(restore: &ClusterRestore) -> Option<RestoreStage> {
+    restore.status.as_ref()?.stage.filter(|_| result(restore).is_none())
+}
+
+/// Returns the UID of the cluster on which the restore has started.
+pub fn started_on(restore: &ClusterRestore) -> Option<&str> {
+    restore.status.as_ref()?.cluster_uid.as_deref()
+}
+
+pub fn has_created(restore: &ClusterRestore, machine: &DevMachine) -> bool {
+    machine
+        .spec
+        .source
+        .as_ref()
+        .is_some_and(|source| source.restore_uid.is_some() && source.restore_uid == restore.metadata.uid)
+}

@@ -1,0 +1,52 @@
+//! Questions about a `ClusterSnapshot`.
+
+use kube::{Resource, ResourceExt};
+use seedbed_crds::conditions::condition;
+use seedbed_crds::{ClusterSnapshot, Quantity};
+use seedbed_planner::names;
+use seedbed_planner::snapshot::restore::OwnSnapshot;
+
+use crate::resources::conditions::HasConditions;
+
+pub fn host(snapshot: &ClusterSnapshot) -> Option<&str> {
+    let imported = snapshot.spec.import_host_ref.as_ref().map(|host| host.name.as_str());
+    imported.or_else(|| snapshot.status.as_ref()?.host.as_deref())
+}
+
+pub fn size_bytes(snapshot: &ClusterSnapshot) -> Option<u64> {
+    Quantity::from(snapshot.status.as_ref()?.size.as_deref()?).bytes()
+}
+
+/// Returns the UID of the upgrade or the restore that takes the snapshot.
+pub fn operation(snapshot: &ClusterSnapshot) -> Option<&str> {
+    snapshot.annotations().get(names::OPERATION_ANNOTATION).map(String::as_str)
+}
+
+pub fn was_taken(snapshot: &ClusterSnapshot) -> bool {
+    snapshot.annotations().contains_key(names::TAKEN_ANNOTATION)
+}
+
+/// Returns true if the object may use the snapshot. A deletion waits for all that are older than itself, and for no others.
+pub fn is_available_to(snapshot: &ClusterSnapshot, user: &impl Resource) -> bool {
+    snapshot
+        .metadata
+        .deletion_timestamp
+        .as_ref()
+        .is_none_or(|deleted| user.meta().creation_timestamp.as_ref() <= Some(deleted))
+}
+
+/// Returns the state of the snapshot that an operation takes.
+pub fn progress(snapshot: Option<&ClusterSnapshot>) -> OwnSnapshot {
+    let Some(snapshot) = snapshot else { return OwnSnapshot::Missing };
+    let message = snapshot
+        .condition(condition::READY)
+        .map_or("preparing the snapshot", |ready| &ready.message)
+        .to_owned();
+    if snapshot.condition(condition::STALLED).is_some_and(|stalled| stalled.status == "True") {
+        OwnSnapshot::Stalled(message)
+    } else if was_taken(snapshot) {
+        OwnSnapshot::Complete
+    } else {
+        OwnSnapshot::Pending(message)
+    }
+}

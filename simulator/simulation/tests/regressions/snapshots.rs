@@ -1,0 +1,182 @@
+//! Snapshots, restores and clones.
+
+use seedbed_simulated_machines::Failure;
+use seedbed_simulation::objects::{clone, cluster_upgrade, release, restore, snapshot};
+
+use super::*;
+
+fn write(env: &Environment, name: &str) {
+    create_in_child(env, "configmaps", "default", json!({"metadata": {"name": name}})).unwrap();
+}
+
+fn has(env: &Environment, name: &str) -> bool {
+    get_in_child(env, "configmaps", "default", name).is_some()
+}
+
+fn machines(env: &Environment, field: &str) -> Vec<Value> {
+    env.list("DevMachine").iter().map(|machine| machine.pointer(field).cloned().unwrap_or_default()).collect()
+}
+
+fn copies(env: &Environment) -> Vec<String> {
+    let volumes = env.host().simulated.inventory_snapshot().volumes.into_iter();
+    volumes.map(|volume| volume.name).filter(|name| name.starts_with("snapshot-")).collect()
+}
+
+async fn until_reason(env: &Environment, kind: &str, name: &str, expected: &str) {
+    let type_ = if ["ClusterRestore", "ClusterUpgrade"].contains(&kind) { "Succeeded" } else { "Ready" };
+    until(env, expected, async |env| reason(env, kind, name, type_) == expected).await;
+}
+
+async fn until_nodes(env: &Environment, cluster: &str, nodes: &str) {
+    let has_nodes =
+        |env: &Environment| env.get("DevCluster", cluster).unwrap()["status"]["nodesSummary"] == nodes;
+    until(env, nodes, async |env| is_ready(env, "DevCluster", cluster) && has_nodes(env)).await;
+}
+
+/// Creates `demo` with one worker, and the snapshot `first` between the writes `before` and `after`.
+async fn with_snapshot(env: &Environment, control_planes: u64) {
+    create_cluster(env, 1);
+    env.patch_spec("DevCluster", "demo", &json!({"controlPlane": {"replicas": control_planes}})).unwrap();
+    until_nodes(env, "demo", &format!("{0}/{0}", control_planes + 1)).await;
+    write(env, "before");
+    env.create(snapshot("first", "demo")).unwrap();
+    until_reason(env, "ClusterSnapshot", "first", "AsExpected").await;
+    write(env, "after");
+}
+
+async fn restore_to(env: &Environment, name: &str, snapshot: &str) -> String {
+    env.create(restore(name, "demo", snapshot)).unwrap();
+    until_reason(env, "ClusterRestore", name, "Restored").await;
+    env.get("ClusterRestore", name).unwrap()["status"]["undoSnapshot"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test(start_paused = true)]
+async fn restore_keeps_addresses_and_can_be_undone() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_snapshot(&env, 3).await;
+    let addresses = || {
+        ["demo-cp-0", "demo-workers-0"]
+            .map(|name| env.get("DevMachine", name).unwrap()["status"]["addresses"].clone())
+    };
+    let before = addresses();
+    env.patch_spec("DevCluster", "demo", &json!({"controlPlane": {"replicas": 1}})).unwrap();
+    until(&env, "two machines", async |env| env.list("DevMachine").len() == 2).await;
+    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 2})).unwrap();
+    until_nodes(&env, "demo", "3/3").await;
+
+    let undo = restore_to(&env, "back", "first").await;
+    assert!(has(&env, "before") && !has(&env, "after"));
+    assert_eq!(addresses(), before);
+    until_nodes(&env, "demo", "3/3").await;
+    restore_to(&env, "forth", &undo).await;
+    assert!(has(&env, "after"));
+
+    let uids = machines(&env, "/metadata/uid");
+    env.clear_status("ClusterRestore", "back").unwrap();
+    sleep(Duration::from_mins(10)).await;
+    assert_eq!(machines(&env, "/metadata/uid"), uids, "a restore runs once");
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_disk_and_missing_volume_leave_the_cluster_as_it_is() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_snapshot(&env, 1).await;
+    let uids = machines(&env, "/metadata/uid");
+    env.host().simulated.set_pool_full(true);
+    env.create(snapshot("second", "demo")).unwrap();
+    until_reason(&env, "ClusterSnapshot", "second", "HostOperationFailed").await;
+    env.delete("ClusterSnapshot", "second").unwrap();
+    env.create(restore("full", "demo", "first")).unwrap();
+    until_reason(&env, "ClusterRestore", "full", "RestoreFailed").await;
+    env.host().simulated.set_pool_full(false);
+    until(&env, "running again", async |env| has(env, "after")).await;
+
+    env.host().simulated.remove_volume(&copies(&env)[0]);
+    env.create(restore("incomplete", "demo", "first")).unwrap();
+    until_reason(&env, "ClusterRestore", "incomplete", "SnapshotUnusable").await;
+    until_reason(&env, "ClusterSnapshot", "first", "SnapshotUnusable").await;
+    assert!(has(&env, "after") && machines(&env, "/metadata/uid") == uids);
+}
+
+#[tokio::test(start_paused = true)]
+async fn clone_outlives_its_snapshot_and_is_scaled_and_upgraded() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_snapshot(&env, 1).await;
+    env.delete("DevCluster", "demo").unwrap();
+    until(&env, "deleted", async |env| env.list("DevCluster").is_empty()).await;
+    for object in clone("try", "first", VERSION, 2) {
+        env.create(object).unwrap();
+    }
+    env.delete("ClusterSnapshot", "first").unwrap();
+    until_nodes(&env, "try", "3/3").await;
+    assert_eq!(machines(&env, "/status/node/name"), ["demo-cp-0", "demo-workers-0", "try-workers-1"]);
+    until(&env, "no snapshot", async |env| env.list("ClusterSnapshot").is_empty()).await;
+    assert_eq!(copies(&env), [""; 0]);
+
+    env.create(release(NEXT_VERSION)).unwrap();
+    env.create(cluster_upgrade("next", "try", NEXT_VERSION)).unwrap();
+    until_reason(&env, "ClusterUpgrade", "next", "Upgraded").await;
+    until(&env, "new kubelets", async |env| {
+        machines(env, "/status/node/kubeletVersion") == [NEXT_VERSION; 3]
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn clone_with_another_pod_cidr_is_refused() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_snapshot(&env, 1).await;
+    let [mut cluster, _] = clone("try", "first", VERSION, 1);
+    cluster["spec"]["network"] = json!({"podCIDR": "10.200.0.0/16"});
+    env.create(cluster).unwrap();
+    until_reason(&env, "DevCluster", "try", "SnapshotUnusable").await;
+    assert!(condition(&env, "DevCluster", "try", "Ready").2.contains("spec.network.podCIDR"));
+    assert_eq!(env.list("DevMachine").len(), 2);
+}
+
+/// Upgrades `demo` with `keepSnapshot`, and restores that snapshot after the commit.
+async fn way_back_after_commit(is_stalled: bool) {
+    let env = environment();
+    let _operator = env.start_operator();
+    create_cluster(&env, 1);
+    until_nodes(&env, "demo", "2/2").await;
+    env.create(release(NEXT_VERSION)).unwrap();
+    env.patch_spec(
+        "DevCluster",
+        "demo",
+        &json!({"version": NEXT_VERSION, "upgrade": {"keepSnapshot": true}}),
+    )
+    .unwrap();
+    let upgrade = format!("demo-{NEXT_VERSION}");
+    let is = |env: &Environment, type_| {
+        env.condition("ClusterUpgrade", &upgrade, type_).as_deref() == Some("True")
+    };
+    until(&env, "commit", async |env| is(env, "PointOfNoReturnPassed")).await;
+    if is_stalled {
+        env.host().machines.fail_jobs("default.demo-cp-0", 1000, Failure::Preflight);
+    }
+    until(&env, "the end", async |env| is(env, if is_stalled { "Stalled" } else { "Succeeded" })).await;
+    let kept = env.list("ClusterSnapshot")[0]["metadata"]["name"].as_str().unwrap().to_owned();
+    env.create(restore("back", "demo", &kept)).unwrap();
+    until(&env, "stopped", async |env| env.list("ClusterSnapshot").len() == 2).await;
+    env.host().machines.clear_job_failures();
+    until_reason(&env, "ClusterRestore", "back", "Restored").await;
+    sleep(Duration::from_mins(20)).await;
+    assert_eq!(machines(&env, "/status/node/kubeletVersion"), [VERSION; 2]);
+    assert_eq!(reason(&env, "DevCluster", "demo", "VersionDrift"), "Restored");
+    assert_eq!(env.list("ClusterUpgrade").len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn complete_upgrade_is_undone_and_not_repeated() {
+    way_back_after_commit(false).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn stalled_upgrade_gives_way_to_a_restore() {
+    way_back_after_commit(true).await;
+}
