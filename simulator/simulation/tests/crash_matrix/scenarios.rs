@@ -536,9 +536,10 @@ async fn restore_and_clone(run: &mut ScenarioRun) {
     run.env.create(restore("back", "demo", "first")).unwrap();
     run.until("the restore", async |env| reason(env, "ClusterRestore", "back", "Succeeded") == "Restored")
         .await;
-    for object in clone("try", "first", VERSION, 1) {
-        run.env.create(object).unwrap();
-    }
+    let [cluster, mut pool] = clone("try", "first", VERSION, 1);
+    pool["spec"]["source"]["pool"] = json!("demo-w");
+    run.env.create(cluster).unwrap();
+    run.env.create(pool).unwrap();
     run.until("the clone", async |env| is_ready(env, "DevCluster", "try")).await;
     for found in run.env.list("ClusterSnapshot") {
         run.env.delete("ClusterSnapshot", found["metadata"]["name"].as_str().unwrap()).unwrap();
