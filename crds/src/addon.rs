@@ -10,14 +10,14 @@ use crate::upgrade_checks::preserve_unknown_fields;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = ("has(self.chart) || has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']", "name must be cert-manager, kube-network-policies, local-path-provisioner, metallb, metrics-server or traefik; for another add-on, set chart or manifest"),
+    validation = ("self.name == 'longhorn' || has(self.chart) || has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']", "name must be cert-manager, kube-network-policies, local-path-provisioner, longhorn, metallb, metrics-server or traefik; for another add-on, set chart or manifest"),
     validation = ("!has(self.version) || has(self.chart)", "version needs chart: the charts that have only a name have one version"),
     validation = ("!has(self.version) || !has(self.chart) || self.chart.startsWith('oci://')", "version needs a chart with an oci:// URL: any other URL names one version of a chart"),
     validation = ("!has(self.manifest) || !has(self.chart) && !has(self.values)", "a manifest has neither chart nor values: remove them, or remove manifest")
 )]
 pub struct Addon {
     /// The name of the Helm release. Without `chart` and `manifest`, it selects one of the charts that Seedbed provides:
-    /// `cert-manager` for certificates, which needs the internet,
+    /// `cert-manager` for certificates and `longhorn` for replicated volumes, which both need the internet,
     /// `kube-network-policies` to enforce NetworkPolicies with `cni.type: Bridge`, `local-path-provisioner` for volumes on
     /// the nodes' disks, `metallb` for Services of type `LoadBalancer`, `metrics-server` for `kubectl top` and autoscalers, or
     /// `traefik` for Ingresses and Gateway routes, which needs a provider of load balancers.

@@ -11,7 +11,8 @@ use crate::containerd::{REGISTRY_HOSTS_DIR, TRUSTED_CAS_DIR};
 
 /// Services and the beginning of the paths of their configuration, in the order in which they are restarted. The kubelet is
 /// not one of them, because kubeadm starts it later.
-const SERVICES: [(&str, &str); 7] = [
+const SERVICES: [(&str, &str); 8] = [
+    ("apparmor", "/etc/apparmor.d/"),
     // Some kernel parameters exist only after a module is loaded.
     ("systemd-modules-load", "/etc/modules-load.d/"),
     ("systemd-sysctl", "/etc/sysctl.d/"),
@@ -36,7 +37,9 @@ pub(super) fn commands(files: &[GuestFile]) -> Vec<String> {
     for (service, configuration) in SERVICES {
         // On Debian, sshd is an alias of ssh.
         if has(configuration) || has_unit(service) || service == "sshd" && has_unit("ssh") {
-            commands.push(format!("restart {service}.service"));
+            // Guest images of 0.1.0 lack AppArmor, and a pattern may match no unit.
+            let pattern = if service == "apparmor" { "*" } else { "" };
+            commands.push(format!("restart {service}{pattern}.service"));
         }
     }
     let configures_containerd = |file: &GuestFile| {
@@ -75,6 +78,7 @@ mod tests {
             ("/etc/systemd/system/sshd.service.d/a.conf", "daemon-reload, restart sshd, start containerd"),
             ("/etc/systemd/system/ssh.service.d/a.conf", "daemon-reload, restart sshd, start containerd"),
             ("/etc/systemd/system.conf.d/proxy.conf", "daemon-reload, restart containerd"),
+            ("/etc/apparmor.d/web", "restart apparmor*, start containerd"),
             ("/etc/modules-load.d/ipvs.conf", "restart systemd-modules-load, start containerd"),
             ("/etc/sysctl.d/90-maps.conf", "restart systemd-sysctl, start containerd"),
             ("/etc/systemd/networkd.conf.d/a.conf", "restart systemd-networkd, start containerd"),
