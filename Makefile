@@ -90,6 +90,11 @@ e2e-upgrade: ## Test all outcomes of an upgrade on container machines (NEXT=v1.3
 e2e-host: ## Install and use the package on an emulated Debian 13 laptop (more than an hour)
 	@hack/e2e-host
 
+.PHONY: conformance
+conformance: ## Run Kubernetes' conformance tests on container machines (run it as root; FOCUS=regular expression)
+	@cargo build --quiet --locked --package seedbed-cli --package seedbed-operator
+	@tests/conformance/run
+
 SEEDS ?= 1000
 FROM ?= 0
 IN_SIM := --quiet --locked --profile sim --package seedbed-simulation
