@@ -62,6 +62,12 @@ prints() {
   [[ $found == $1 ]] || { echo "found '$found', expected '$1'" && return 1; }
 }
 
+# refusal COMMAND...: succeeds if the command fails, and prints its error.
+refusal() { ! "$@" 2>&1; }
+
+seed() { kubectl --context seed "$@"; }
+child() { kubectl --context "default-$1" --request-timeout 20s "${@:2}"; }
+
 # field PATH COMMAND...: prints a JSONPath of the object that a command of kubectl gets.
 field() { "${@:2}" --output "jsonpath=$1"; }
 

@@ -1,5 +1,7 @@
 //! A cluster with its pools, before it becomes objects. It has only what the user has chosen, so the schema's defaults apply to the rest.
 
+use std::path::Path;
+
 use seedbed_crds::{GROUP, VERSION};
 use serde_json::{Value, json};
 
@@ -44,6 +46,30 @@ pub(crate) fn push(list: &mut Value, entry: Value) {
         Some(entries) if entries.contains(&entry) => {}
         Some(entries) => entries.push(entry),
         None => *list = json!([entry]),
+    }
+}
+
+/// Returns an entry of `machine.mounts`.
+pub(crate) fn mount(directory: &Path, node_path: &str, is_read_only: bool) -> Value {
+    let mut entry =
+        json!({"hostPath": directory.display().to_string(), "nodePath": node_path.trim_end_matches('/')});
+    if is_read_only {
+        entry["readOnly"] = true.into();
+    }
+    entry
+}
+
+/// Parses `DIRECTORY:PATH[:ro]`, as Docker writes it, into an entry of `machine.mounts`.
+pub(crate) fn parse_mount(text: &str) -> Result<Value, String> {
+    let read_only = text.strip_suffix(":ro");
+    let paths = read_only.or_else(|| text.strip_suffix(":rw")).unwrap_or(text).rsplit_once(':');
+    let (source, path) = paths.filter(|(_, path)| path.starts_with('/')).ok_or(
+        "expected a directory and an absolute path on the nodes, such as ./src:/src or ./src:/src:ro",
+    )?;
+    match Path::new(source).canonicalize() {
+        Ok(directory) if directory.is_dir() => Ok(mount(&directory, path, read_only.is_some())),
+        Ok(_) => Err(format!("{source} is no directory: mount the one that contains it")),
+        Err(error) => Err(format!("cannot read {source}: {error}")),
     }
 }
 

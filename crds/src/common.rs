@@ -7,6 +7,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use crate::labels;
+use crate::mount::Mount;
 use crate::open_enum::open_enum;
 use crate::quantity::Quantity;
 
@@ -59,11 +60,21 @@ pub struct MachineResources {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub extra_disks: Vec<ExtraDisk>,
+    /// Directories of the host that the node sees. Snapshots do not contain their files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub mounts: Vec<Mount>,
 }
 
 impl Default for MachineResources {
     fn default() -> Self {
-        Self { cpus: default_cpus(), memory: default_memory(), disk: default_disk(), extra_disks: Vec::new() }
+        Self {
+            cpus: default_cpus(),
+            memory: default_memory(),
+            disk: default_disk(),
+            extra_disks: Vec::new(),
+            mounts: Vec::new(),
+        }
     }
 }
 

@@ -57,6 +57,8 @@ conditions! {
     RELEASE_AVAILABLE = "ReleaseAvailable" on ["DevCluster", "KubernetesRelease"],
     /// The network of the cluster is active.
     NETWORK_READY = "NetworkReady" on ["DevCluster"],
+    /// The cluster is connected to all of `spec.network.peers`. A cluster without peers does not have this condition.
+    PEERS_CONNECTED = "PeersConnected" on ["DevCluster"],
     /// kubeadm initialized the control plane. From then on, the cluster contains data.
     CONTROL_PLANE_INITIALIZED = "ControlPlaneInitialized" on ["DevCluster"],
     /// The API server responds, and the control plane's nodes are Ready.
@@ -261,6 +263,8 @@ reasons! {
     ControlPlaneAvailable => "Nothing to do.",
     /// A control plane machine was created before a change of `files` or the commands.
     ControlPlaneOutdated => "Nothing to do if only workers need the change. Otherwise, with at least three control planes, delete one outdated DevMachine at a time; the operator replaces it.",
+    /// A cluster of `spec.network.peers` does not exist, does not name this one, or is on another host.
+    PeerUnavailable => "Let both clusters name each other, on one host that has spec.connectsPeers.",
     /// Some workers are not Ready.
     WorkersNotReady => "Check the DevMachines that the message names.",
     /// All workers are Ready.

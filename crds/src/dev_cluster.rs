@@ -16,7 +16,9 @@ use crate::containerd::Containerd;
 use crate::hibernation::{ClusterPowerState, Hibernation, HibernationStatus};
 use crate::labels::node_labels;
 use crate::upgrade_checks::preserve_unknown_fields;
-use crate::{Addon, Approval, ClusterSource, LabelSelector, MachineHealthCheck, PublishedPort, cidr};
+use crate::{
+    Addon, Approval, ClusterSource, HostAlias, LabelSelector, MachineHealthCheck, Peer, PublishedPort, cidr,
+};
 
 /// A Kubernetes cluster whose nodes are virtual machines: its version, host, control plane and network.
 ///
@@ -49,7 +51,9 @@ use crate::{Addon, Approval, ClusterSource, LabelSelector, MachineHealthCheck, P
     validation = Rule::new("!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')").message("spec.controlPlane.recoverFrom must name a control plane machine of this cluster: status.controlPlanes lists them"),
     validation = Rule::new("!has(self.spec.hostRef) || !has(oldSelf.spec.hostRef) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef").message("spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"),
     validation = Rule::new(format!("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || {}", same_control_plane())).message("of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed once the control plane is initialized: its machines hold the cluster's data"),
-    validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.network == oldSelf.spec.network").message("spec.network cannot be changed once the control plane is initialized"),
+    validation = Rule::new(format!("{} || {NOT_INITIALIZED} || self.spec.network == oldSelf.spec.network", same(&["network.podCIDR", "network.serviceCIDR", "network.nodeCIDR", "network.dnsDomain"]))).message("spec.network cannot be changed once the control plane is initialized, except for peers: nodes, pods and Services have addresses and names from it, and kubeadm cannot move them"),
+    validation = Rule::new(same_mounts("self")).message("spec.controlPlane.machine.mounts cannot be changed once the control plane is initialized: add a NodePool with the mount"),
+    validation = Rule::new(same_mounts("oldSelf")).message("spec.controlPlane.machine.mounts cannot be removed once the control plane is initialized: its machines hold the cluster's data"),
     validation = Rule::new("has(self.spec.controlPlaneEndpoint) == has(oldSelf.spec.controlPlaneEndpoint) && (!has(self.spec.controlPlaneEndpoint) || self.spec.controlPlaneEndpoint == oldSelf.spec.controlPlaneEndpoint)").message("spec.controlPlaneEndpoint cannot be changed: certificates, kubeconfigs and nodes contain it"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.cni.type == oldSelf.spec.cni.type").message("spec.cni.type cannot be changed once the control plane is initialized"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.apiServer) == has(oldSelf.spec.apiServer) && (!has(self.spec.apiServer) || self.spec.apiServer == oldSelf.spec.apiServer)").message("spec.apiServer cannot be changed once the control plane is initialized"),
@@ -101,6 +105,10 @@ pub struct DevClusterSpec {
     #[x_kube(validation = ("self.all(a, self.exists_one(b, b.hostPort == a.hostPort))", "two ports have the same hostPort"))]
     #[schemars(length(max = 128))]
     pub ports: Vec<PublishedPort>,
+    /// Names that nodes and pods resolve, besides `host.seedbed.internal`. Changes apply to the running cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub host_aliases: Vec<HostAlias>,
     /// The pod network.
     #[serde(default)]
     pub cni: Cni,
@@ -167,6 +175,16 @@ pub struct DevClusterSpec {
 }
 
 impl DevCluster {
+    /// Returns the namespace and the name of each cluster in `spec.network.peers`.
+    pub fn peers(&self) -> impl Iterator<Item = (&str, &str)> {
+        let own = self.metadata.namespace.as_deref().unwrap_or_default();
+        self.spec
+            .network
+            .peers
+            .iter()
+            .map(move |peer| (peer.namespace.as_deref().unwrap_or(own), peer.name.as_str()))
+    }
+
     /// Returns the name of the host that the cluster is on, or else of the one that it asks for.
     pub fn host(&self) -> Option<&str> {
         self.assigned_host().or_else(|| Some(&self.spec.host_ref.as_ref()?.name))
@@ -182,6 +200,24 @@ fn default_upgrade_history_limit() -> i32 {
     5
 }
 
+const NOT_INITIALIZED: &str =
+    "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized";
+
+/// Returns a CEL expression that is true if these optional fields of the spec are unchanged.
+fn same(fields: &[&str]) -> String {
+    let rule = |field: &&str| {
+        let [new, old] = ["self", "oldSelf"].map(|object| format!("{object}.spec.{field}"));
+        format!("has({new}) == has({old}) && (!has({new}) || {new} == {old})")
+    };
+    fields.iter().map(rule).collect::<Vec<_>>().join(" && ")
+}
+
+/// Returns a CEL expression that is true unless the control plane of `object` has mounts, and these change.
+fn same_mounts(object: &str) -> String {
+    let field = "controlPlane.machine.mounts";
+    format!("!has({object}.spec.{field}) || {NOT_INITIALIZED} || {}", same(&[field]))
+}
+
 /// Returns a CEL expression that is true if `spec.controlPlane` is unchanged. It compares each field, because
 /// a different notation of the same size is not a change.
 fn same_control_plane() -> String {
@@ -190,9 +226,7 @@ fn same_control_plane() -> String {
     let rules = fields.map(|field| {
         let [new, old] = ["self", "oldSelf"].map(|object| format!("{object}.spec.controlPlane.{field}"));
         match field {
-            "nodeLabels" | "nodeTaints" => {
-                format!("has({new}) == has({old}) && (!has({new}) || {new} == {old})")
-            }
+            "nodeLabels" | "nodeTaints" => same(&[&format!("controlPlane.{field}")]),
             "machine.memory" | "machine.disk" => crate::quantity::equal(&new, &old),
             "machine.extraDisks" => {
                 let same_size = crate::quantity::equal("a.size", "b.size");
@@ -303,6 +337,11 @@ pub struct Network {
         regex(pattern = r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$")
     )]
     pub dns_domain: String,
+    /// Other clusters on the same host. Two that name each other reach each other's API server, nodes and load balancers, and
+    /// their pods if the pod CIDRs do not overlap. Changes apply to the running clusters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub peers: Vec<Peer>,
 }
 
 impl Default for Network {
@@ -312,6 +351,7 @@ impl Default for Network {
             service_cidr: default_service_cidr(),
             node_cidr: None,
             dns_domain: default_dns_domain(),
+            peers: Vec::new(),
         }
     }
 }
@@ -573,7 +613,7 @@ mod tests {
         let crd = serde_json::to_value(DevCluster::crd()).unwrap();
         let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
         let control_plane = &schema["properties"]["spec"]["properties"]["controlPlane"]["properties"];
-        let rule = same_control_plane();
+        let rule = same_control_plane() + &same_mounts("self");
         for (prefix, fields) in [("", control_plane), ("machine.", &control_plane["machine"]["properties"])] {
             for field in fields.as_object().unwrap().keys() {
                 // The fields of the machine are compared one by one, and the others can change.

@@ -78,6 +78,19 @@ pub struct HypervisorHostSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "images")]
     pub images: Vec<String>,
+    /// The directories of the host that machines can mount, with everything below them. Whoever can create a cluster here is root
+    /// in them, and the host follows symbolic links in them. Existing machines keep their mounts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(max = 1024), regex(pattern = "^/")))]
+    pub allowed_mount_paths: Vec<String>,
+    /// The IPv4 address of `host.seedbed.internal`. If unset, it is the host's address in each cluster's network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[x_kube(validation = ("isIP(self) && ip(self).family() == 4", "must be an IPv4 address, such as 192.0.2.7"))]
+    #[schemars(length(max = 45))]
+    pub host_address: Option<String>,
+    /// Whether the host's libvirt runs the hook `seedbed-peers`, without which clusters cannot be peers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub connects_peers: bool,
     /// Memory that is reserved for the host itself, as a quantity. Defaults to `2Gi`.
     #[serde(default = "default_reserved_memory")]
     pub reserved_memory: Quantity,

@@ -23,6 +23,8 @@ mod hypervisor_host;
 mod kubernetes_release;
 mod label_selector;
 mod labels;
+mod mount;
+mod network_access;
 mod node_pool;
 mod open_enum;
 mod patterns;
@@ -73,6 +75,8 @@ pub use kubernetes_release::{
     KubernetesReleaseStatus, ReleaseComponents, ReleaseHostStatus,
 };
 pub use label_selector::{LabelOperator, LabelRequirement, LabelSelector};
+pub use mount::Mount;
+pub use network_access::{HostAlias, Peer};
 pub use node_pool::{IntOrPercent, NodePool, NodePoolSpec, NodePoolStatus, RolloutStrategy, UpgradeStrategy};
 pub use open_enum::UnknownValue;
 pub use port::PublishedPort;
@@ -110,13 +114,14 @@ pub fn documented_crds() -> Vec<CustomResourceDefinition> {
 
 /// Lists whose entries have a key, with its fields. Server-side apply merges the lists by these keys, and the
 /// API server rejects duplicates, of which only one would have an effect.
-const KEYED_LISTS: [(&str, &[&str]); 10] = [
+const KEYED_LISTS: [(&str, &[&str]); 11] = [
     ("checks", &["name"]),
     ("conditions", &["type"]),
     ("controlPlanes", &["name"]),
     ("extraDisks", &["name"]),
     ("files", &["path"]),
     ("findings", &["check", "object"]),
+    ("mounts", &["nodePath"]),
     ("nodeTaints", &["key", "effect"]),
     ("registryMirrors", &["registry"]),
     ("steps", &["id"]),

@@ -9,7 +9,11 @@ use seedbed_crds::CniType;
 use serde_json::Value;
 
 use super::snapshots::CloneArgs;
-use crate::{blueprint::parse_port, output::Format, releases::Wanted};
+use crate::{
+    blueprint::{parse_mount, parse_port},
+    output::Format,
+    releases::Wanted,
+};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
@@ -98,6 +102,9 @@ pub(crate) struct CreateArgs {
     /// Publish a port of a load balancer or a node on this computer, such as 8080:80 (may be repeated).
     #[arg(long = "port", short, value_name = "[ADDRESS:]HOST_PORT:PORT", value_parser = parse_port)]
     pub(crate) ports: Vec<Value>,
+    /// Show a directory of this computer on all nodes, such as `./src:/src` (may be repeated).
+    #[arg(long = "mount", value_name = "DIRECTORY:PATH[:ro]", value_parser = parse_mount)]
+    pub(crate) mounts: Vec<Value>,
     /// The processors of each machine. Default: 2.
     #[arg(long, value_name = "COUNT")]
     pub(crate) cpus: Option<u8>,

@@ -10,6 +10,8 @@ use seedbed_seed::{Instance, Outcome};
 
 use crate::{bundled, console::Console, error::Error, objects::Key, script, seed_cluster::SeedCluster};
 
+pub(super) const NETWORK_POLICIES: &str = "kube-network-policies";
+
 /// Downloads or builds the images of these add-ons, and loads them.
 pub(super) async fn load(instance: &Instance, names: &[String], console: &Console) -> Result<(), Error> {
     let (settings, seed) = (instance.existing_settings()?, SeedCluster::of_instance(instance)?);

@@ -13,7 +13,7 @@ use super::{
     kubeadm::{self, Setting},
     source::Item,
 };
-use crate::blueprint::{Blueprint, push};
+use crate::blueprint::{Blueprint, mount, push};
 
 pub(super) struct Node<'a> {
     pub(super) is_control_plane: bool,
@@ -103,8 +103,15 @@ impl<'a> Draft<'a> {
         self.add_port(entry, port);
     }
 
-    /// Copies a file of the computer to the nodes.
-    pub(super) fn add_mount(&mut self, source: &str, path: &str, origin: &Item, read: ReadMounted) {
+    /// Mounts a directory of the computer on these nodes, or copies a file to all.
+    pub(super) fn add_mount(
+        &mut self,
+        (source, path): (&str, &str),
+        is_read_only: bool,
+        nodes: &[usize],
+        origin: &Item,
+        read: ReadMounted,
+    ) {
         match read(Path::new(source)) {
             Mounted::Text(text) if ["PRIVATE KEY", "EncryptionConfiguration", "\"auths\""].iter().any(|mark| text.contains(mark)) => {
                 origin.lose(format!("{source} contains a key: put it into a Secret, and name that in contentFrom of spec.files"));
@@ -113,8 +120,18 @@ impl<'a> Draft<'a> {
                 origin.note(format!("all nodes get a copy of {source}, and do not see later edits"));
                 push(&mut self.spec()["files"], json!({"path": path, "content": text}));
             }
+            Mounted::Directory(directory) => {
+                let is_configuration = path.starts_with("/etc/");
+                if is_configuration && !is_read_only {
+                    origin.note("mounts below /etc are read-only");
+                }
+                for index in nodes {
+                    let entry = mount(&directory, path, is_read_only || is_configuration);
+                    push(&mut self.nodes[*index].spec["machine"]["mounts"], entry);
+                }
+            }
             Mounted::Other(what) => origin.lose(format!(
-                "{source} is {what}, and only text files up to 64 KiB are copied to nodes: mount each file, or use a PersistentVolume"
+                "{source} is {what}, and nodes get only directories, and text files up to 64 KiB: name one that exists"
             )),
         }
     }
@@ -194,7 +211,7 @@ impl<'a> Draft<'a> {
             nodes.into_iter().partition(|node| node.is_control_plane);
         let mut control_plane = control_planes.first().map_or(json!({}), |first| first.spec.clone());
         if control_planes.iter().any(|node| node.spec != control_plane) {
-            origin.note("control planes are equal, so all get the labels and taints of the first");
+            origin.note("control planes are equal, so all get the labels, taints and mounts of the first");
         }
         match control_planes.len() {
             1 => {}

@@ -13,7 +13,7 @@ use super::{
     parse_yaml,
     source::{Fields, Item},
 };
-use crate::blueprint::parse_port;
+use crate::blueprint::{parse_port, push};
 
 /// What k3s brings along, and the add-ons that take its place.
 const COMPONENTS: [(&str, &str); 4] = [
@@ -48,9 +48,9 @@ pub(super) fn read<'a>(mut file: Fields<'a>, read: ReadMounted) -> Draft<'a> {
     }
     for item in file.take("volumes").list() {
         let mut fields = item.fields();
-        fields.ignore(&["nodeFilters"]);
+        let nodes = selected(&fields.take("nodeFilters"), &draft);
         match fields.take("volume").text().unwrap_or_default().split(':').collect::<Vec<_>>().as_slice() {
-            [source, path, ..] => draft.add_mount(source, path, &item, read),
+            [source, path, mode @ ..] => draft.add_mount((source, path), mode == ["ro"], &nodes, &item, read),
             _ => item.lose("expected SOURCE:PATH"),
         }
     }
@@ -60,7 +60,11 @@ pub(super) fn read<'a>(mut file: Fields<'a>, read: ReadMounted) -> Draft<'a> {
     file.lose("subnet", "set spec.network.nodeCIDR to a range in nodeAddressRange of the host");
     file.lose("env", "for a proxy, set spec.containerd.proxy; for other variables, write a drop-in of systemd with spec.files");
     file.lose("files", "put them into spec.files, and manifests into spec.addons");
-    file.lose("hostAliases", "set hostAliases of your pods; this computer is host.seedbed.internal");
+    for item in file.take("hostAliases").list() {
+        let mut alias = item.fields();
+        let entry = json!({"ip": alias.take("ip").value, "hostnames": alias.take("hostnames").value});
+        push(&mut draft.spec()["hostAliases"], entry);
+    }
     file.note("token", "left out, because nodes join with tokens that the operator creates");
     draft
 }

@@ -46,10 +46,16 @@ pub(super) fn read<'a>(mut file: Fields<'a>, read: ReadMounted) -> Draft<'a> {
         }
         for item in node.take("extraMounts").list() {
             let mut mount = item.fields();
-            // They make no difference for a copy.
-            mount.ignore(&["readOnly", "selinuxRelabel", "propagation"]);
+            mount.note("selinuxRelabel", "left out, because nodes do not use SELinux");
+            let propagation = mount.take("propagation");
+            if propagation.text().is_some_and(|mode| mode != "None") {
+                propagation.lose("mounts do not propagate between the computer and its nodes: remove it");
+            }
+            let is_read_only = mount.take("readOnly").value == true;
             match (mount.take("hostPath").text(), mount.take("containerPath").text()) {
-                (Some(source), Some(path)) => draft.add_mount(&source, &path, &item, read),
+                (Some(source), Some(path)) => {
+                    draft.add_mount((&source, &path), is_read_only, &[index], &item, read);
+                }
                 _ => item.lose("expected hostPath and containerPath"),
             }
         }

@@ -9,7 +9,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
@@ -20,7 +20,9 @@ use crate::blueprint::Blueprint;
 /// What a path on this computer is.
 pub(crate) enum Mounted {
     Text(String),
-    /// Anything else, such as `a directory`.
+    /// A directory, with its absolute path.
+    Directory(PathBuf),
+    /// Anything else, such as `too large`.
     Other(&'static str),
 }
 

@@ -8,7 +8,7 @@ fn files(path: &Path) -> Mounted {
     match path.to_str() {
         Some("policy.yaml") => Mounted::Text("rules: []\n".to_owned()),
         Some("tls.key") => Mounted::Text("-----BEGIN PRIVATE KEY-----".to_owned()),
-        _ => Mounted::Other("a directory"),
+        _ => Mounted::Directory(Path::new("/home/a").join(path)),
     }
 }
 
@@ -101,13 +101,16 @@ nodes:
             "networking.ipFamily",
             "networking.podSubnet",
             "netwroking",
-            "nodes[0].extraMounts[1]",
             "nodes[0].extraMounts[2]",
             "nodes[0].extraPortMappings[0]",
         ]
     );
     let spec = &blueprint.spec;
     assert_eq!(patch(spec, "ClusterConfiguration")["apiServer"]["extraArgs"][0]["name"], "audit-policy-file");
+    assert_eq!(
+        spec["controlPlane"]["machine"]["mounts"],
+        json!([{"hostPath": "/home/a/src", "nodePath": "/src"}])
+    );
     assert_eq!(spec["files"], json!([{"path": "/audit/policy.yaml", "content": "rules: []\n"}]));
     assert_eq!(spec["apiServer"]["extraSANs"], json!(["api.example"]));
     assert_eq!(spec["containerd"]["registryMirrors"][0]["endpoints"], json!(["https://mirror.example"]));

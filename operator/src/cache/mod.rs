@@ -38,7 +38,8 @@ impl SharedWatches {
     /// Creates all watches, and the future that runs them. It never completes by itself.
     pub fn new(client: &Client) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let (clusters, watch_clusters) = SharedWatch::new(client, |cluster: &DevCluster| {
-            vec![host_key(cluster.host().unwrap_or(NO_HOST))]
+            let peers = cluster.peers().map(|(namespace, name)| cluster_key(namespace, name));
+            peers.chain([host_key(cluster.host().unwrap_or(NO_HOST))]).collect()
         });
         let (pools, watch_pools) = SharedWatch::new(client, |pool: &NodePool| {
             vec![cluster_key(&metadata::namespace(pool), &pool.spec.cluster_ref.name)]

@@ -1,7 +1,7 @@
 //! Renders the cloud-init volume and the kubeadm job of a machine.
 
 use ipnet::Ipv4Net;
-use seedbed_crds::{DevCluster, MachineRole, MachineSource, NodeFile, NodePool, NodeTaint};
+use seedbed_crds::{DevCluster, MachineRole, MachineSource, Mount, NodeFile, NodePool, NodeTaint};
 use seedbed_guest_agent::GuestFile;
 use seedbed_kubeadm::cloudinit::{CloudInit, cidata};
 use seedbed_kubeadm::cni::CniError;
@@ -34,6 +34,7 @@ pub struct MachineConfig<'a> {
     pub role: MachineRole,
     pub provider_id: String,
     pub source: Option<&'a MachineSource>,
+    pub mounts: &'a [Mount],
     /// Addresses and UUID of the machine.
     pub allocation: &'a MachineAllocation,
     pub node_cidr: Ipv4Net,
@@ -212,6 +213,7 @@ impl MachineConfig<'_> {
             hostname: self.name.to_owned(),
             address: self.allocation.ip.into(),
             virtual_ip: None,
+            mounts: self.mounts.to_vec(),
             files: self.files().map(|f| file(f, contents)).collect::<Result<_, _>>()?,
             network,
             containerd: self.cluster.containerd(spec.containerd.as_ref(), self.node_cidr),

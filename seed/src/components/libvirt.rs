@@ -57,6 +57,8 @@ log_outputs = \"3:stderr\"
 /// The configuration of libvirt's network driver. [`dns::HOOK`] expects rules of iptables.
 const NETWORK_CONF: &str = "firewall_backend = \"iptables\"\n";
 
+const PEERS_HOOK: &str = include_str!("../../../config/libvirt/seedbed-peers");
+
 pub(crate) fn is_daemon(unit: &str) -> bool {
     unit == MONOLITHIC_DAEMON || MODULAR_DAEMONS.contains(&unit)
 }
@@ -79,12 +81,13 @@ pub(crate) fn units(instance: &Instance) -> Result<Vec<Unit>> {
 
 fn units_of(instance: &Instance, find: impl Fn(&str) -> Option<PathBuf>) -> Result<Vec<Unit>> {
     let dir = instance.path("libvirt/etc");
-    files::create_dir(&dir.join("hooks"))?;
+    files::create_dir(&dir.join("hooks/network.d"))?;
     let (qemu, network, hook) = (dir.join("qemu.conf"), dir.join("network.conf"), dir.join("hooks/network"));
     files::write(&qemu, QEMU_CONF.as_bytes(), files::PUBLIC)?;
     files::write(&dir.join("lxc.conf"), LXC_CONF.as_bytes(), files::PUBLIC)?;
     files::write(&network, NETWORK_CONF.as_bytes(), files::PUBLIC)?;
     files::write(&hook, dns::HOOK.as_bytes(), files::EXECUTABLE)?;
+    files::write(&dir.join("hooks/network.d/seedbed-peers"), PEERS_HOOK.as_bytes(), files::EXECUTABLE)?;
     let is_monolithic = find(MONOLITHIC_DAEMON).is_some();
     let mut units = Vec::new();
     for name in [MONOLITHIC_DAEMON].into_iter().chain(MODULAR_DAEMONS) {

@@ -1,10 +1,13 @@
 //! Manifests of the objects that `up` creates in the seed cluster.
 
+use std::{fs, os::unix::fs::MetadataExt as _, path::PathBuf};
+
+use nix::unistd::User;
 use serde_json::{Value, json};
 
 use crate::{
     components::registry_cache,
-    instance::{Instance, Settings, machines::MachineType},
+    instance::{Instance, LibvirtMode, Settings, machines::MachineType},
     system::machine_network,
 };
 
@@ -36,7 +39,19 @@ pub(crate) fn local_host(instance: &Instance, settings: &Settings, machines: Mac
     if let Some(proxy) = machine_network::proxy() {
         host["spec"]["containerd"]["proxy"] = proxy;
     }
+    if settings.mode == LibvirtMode::Namespace {
+        host["spec"]["hostAddress"] = settings.outer_address().to_string().into();
+        host["spec"]["connectsPeers"] = true.into();
+    }
+    if let Some(home) = home_of_user(instance) {
+        host["spec"]["allowedMountPaths"] = json!([home.display().to_string()]);
+    }
     host
+}
+
+fn home_of_user(instance: &Instance) -> Option<PathBuf> {
+    let owner = fs::metadata(instance.user_dir()).ok()?.uid();
+    User::from_uid(owner.into()).ok()??.dir.canonicalize().ok().filter(|home| home.parent().is_some())
 }
 
 /// Returns a simulated `HypervisorHost`.

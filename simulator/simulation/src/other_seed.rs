@@ -3,6 +3,7 @@
 //! As the documentation requires, it has its own storage pool, so that the inventory of a host contains none of its
 //! volumes.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use futures::FutureExt;
@@ -42,6 +43,7 @@ pub(crate) fn create_resources(host: &InMemoryHypervisor) {
         wildcard_domains: Vec::new(),
         reservations: vec![Reservation { mac: MAC.to_owned(), ip, hostname: MACHINE.to_owned() }],
         owner: cluster.clone(),
+        records: BTreeSet::new(),
     };
     let domain = DomainSpec {
         name: format!("default.{MACHINE}"),
@@ -58,6 +60,7 @@ pub(crate) fn create_resources(host: &InMemoryHypervisor) {
         boot: Boot::Disk,
         disks: Vec::new(),
         nics: vec![NicSpec { network: NETWORK.to_owned(), mac: MAC.to_owned() }],
+        shares: Vec::new(),
     };
     // An in-memory host responds at once.
     host.ensure_network(&network).now_or_never().expect("a response").expect("a network");

@@ -6,8 +6,9 @@ use std::{
     path::Path,
 };
 
-use seedbed_crds::{CniType, DevCluster, NodePool, conditions::condition};
+use seedbed_crds::{CniType, DevCluster, Mount, NodePool, conditions::condition};
 use seedbed_planner::upgrade::Version;
+use seedbed_seed::LOCAL_HOST;
 use serde_json::{Value, json};
 
 use crate::{
@@ -66,6 +67,7 @@ pub(super) async fn create(target: &Target, args: &CreateArgs, console: &Console
     for object in objects_of(Version { major: 1, minor: 0, patch: 0 }) {
         seed.create_as_applied(&object, true).await?;
     }
+    check_mounts(&seed, &blueprint).await?;
     let objects = objects_of(versions::provide(&seed, wanted, console).await?);
     for object in &objects {
         seed.create_as_applied(object, false).await?;
@@ -81,6 +83,25 @@ pub(super) async fn create(target: &Target, args: &CreateArgs, console: &Console
         wait(&waiter, target, &cluster, &objects).await?;
     }
     args.output.format.map_or(Ok(()), |format| stdout.print_objects(format, &objects))
+}
+
+/// Fails unless the machines run on this computer, and may mount their directories.
+async fn check_mounts(seed: &SeedCluster, blueprint: &Blueprint) -> Result<(), Error> {
+    let machines = blueprint.pools.iter().chain([&blueprint.spec["controlPlane"]]);
+    let mounts = machines.filter_map(|machines| machines["machine"]["mounts"].as_array()).flatten();
+    let mounts: Vec<Mount> = mounts.filter_map(|mount| serde_json::from_value(mount.clone()).ok()).collect();
+    if mounts.is_empty() {
+        return Ok(());
+    }
+    let refused = |message| Error::Unfinished { object: "nothing was created".to_owned(), message };
+    if seed.instance.is_none()
+        || blueprint.spec["hostRef"]["name"].as_str().is_some_and(|name| name != LOCAL_HOST)
+    {
+        return Err(refused("the machines do not run on this computer, so they cannot mount its directories: for one of their host, set machine.mounts in YAML".to_owned()));
+    }
+    let host =
+        kube::Api::all(seed.client.clone()).get(LOCAL_HOST).await.map_err(seed.failed("read the host"))?;
+    seedbed_planner::mounts::check(&mounts, &host).map_err(refused)
 }
 
 fn from_file(file: &Path, args: &CreateArgs, console: &Console) -> Result<Blueprint, Error> {
@@ -117,7 +138,9 @@ fn from_file(file: &Path, args: &CreateArgs, console: &Console) -> Result<Bluepr
 fn read_mounted(path: &Path) -> Mounted {
     match fs::metadata(path) {
         Err(_) => Mounted::Other("missing or not readable"),
-        Ok(found) if found.is_dir() => Mounted::Other("a directory"),
+        Ok(found) if found.is_dir() => {
+            path.canonicalize().map_or(Mounted::Other("not readable"), Mounted::Directory)
+        }
         Ok(found) if !found.is_file() => Mounted::Other("a device or a socket"),
         Ok(found) if found.len() > MAX_FILE_BYTES => Mounted::Other("too large"),
         Ok(_) => fs::read_to_string(path).map_or(Mounted::Other("no readable text"), Mounted::Text),
@@ -158,6 +181,11 @@ fn with_flags(mut blueprint: Blueprint, args: &CreateArgs) -> Result<Blueprint, 
     }
     if let Some(host) = &args.host {
         spec["hostRef"] = json!({"name": host});
+    }
+    for mount in &args.mounts {
+        for machines in blueprint.pools.iter_mut().chain([&mut spec["controlPlane"]]) {
+            push(&mut machines["machine"]["mounts"], mount.clone());
+        }
     }
     let sizes = [("cpus", json!(args.cpus)), ("memory", json!(args.memory)), ("disk", json!(args.disk))];
     for (field, size) in sizes.into_iter().filter(|(_, size)| !size.is_null()) {
@@ -218,7 +246,7 @@ async fn load_images(seed: &SeedCluster, cluster: &DevCluster, console: &Console
         .addons
         .iter()
         .map(|addon| addon.name.as_str())
-        .find(|name| *name == "kube-network-policies");
+        .find(|name| *name == addon::NETWORK_POLICIES);
     let flannel = (cluster.spec.cni.type_ == CniType::Flannel).then_some("flannel");
     let names: Vec<String> = flannel.into_iter().chain(policies).map(str::to_owned).collect();
     if !names.is_empty()

@@ -89,6 +89,7 @@ fn cluster(contents: &Contents, snapshot: &str, name: &str, node_cidr: Option<Ip
     (spec.network.node_cidr, spec.control_plane_endpoint) = (node_cidr.map(|cidr| cidr.to_string()), None);
     (spec.paused, spec.power_state, spec.control_plane.recover_from) = (false, None, None);
     spec.ports.clear();
+    spec.network.peers.clear();
     spec.deletion_policy = DeletionPolicy::Delete;
     if spec.version != contents.version {
         (spec.version, spec.release_ref) = (contents.version.clone(), None);

@@ -46,10 +46,17 @@ pub(super) async fn up(
     if kubeconfig.is_some() {
         contexts::link(instance, kubeconfig.as_deref())?;
     }
+    let has_sample = !args.no_sample && services.repository.is_none();
+    let has_policies = has_sample
+        && local
+            .settings
+            .machines
+            .as_ref()
+            .is_some_and(|machines| sample::can_enforce_policies(machines.type_));
     let loading = tokio::task::spawn_blocking({
         let (local, images, version, console) =
             (local.clone(), inputs.addons.clone(), inputs.version.clone(), console.clone());
-        move || load_addon_images(&local, &images, &version, &console)
+        move || load_addon_images(&local, &images, &version, has_policies, &console)
     });
 
     let waiter = Waiter { seed: &seed, minutes: args.timeout, console };
@@ -57,10 +64,10 @@ pub(super) async fn up(
         // The repository has the clusters, also after `--no-gitops`.
         instance.record_sample()?;
     }
-    let sample = if args.no_sample || services.repository.is_some() {
-        Sample::default()
+    let sample = if has_sample {
+        sample::ensure_ready(&waiter, instance, &inputs.version, has_policies).await?
     } else {
-        sample::ensure_ready(&waiter, instance, &inputs.version).await?
+        Sample::default()
     };
     let context = sample.cluster.as_ref().map(crate::objects::Key::context);
     let selection = match &context {
@@ -175,16 +182,22 @@ fn load_addon_images(
     local: &LocalCluster,
     images: &AddonImages,
     version: &str,
+    has_policies: bool,
     console: &Console,
 ) -> Result<Vec<String>, Error> {
-    let dir = match images {
-        AddonImages::None => return Ok(Vec::new()),
-        AddonImages::Packed(dir) => dir.clone(),
-        AddonImages::Recipe => {
-            run_recipe(&local.instance.share_dir(), "addons", &[version], console)?.join("images")
-        }
+    let load = |dir: &Path| Ok::<_, Error>(local.instance.load_archives(&local.settings, dir)?);
+    let load_recipe = |name, argument| {
+        load(&run_recipe(&local.instance.share_dir(), name, &[argument], console)?.join("images"))
     };
-    Ok(local.instance.load_archives(&local.settings, &dir)?)
+    match images {
+        AddonImages::None => Ok(Vec::new()),
+        AddonImages::Packed(dir) => load(dir),
+        AddonImages::Recipe if has_policies => {
+            Ok([load_recipe("addons", version)?, load_recipe("addon-images", addon::NETWORK_POLICIES)?]
+                .concat())
+        }
+        AddonImages::Recipe => load_recipe("addons", version),
+    }
 }
 
 /// Prints the commands that the user needs next.

@@ -1,11 +1,15 @@
 //! Creates the sample cluster once. After that it is the user's, and `up` neither changes it nor brings it back.
 
+use std::process::Command;
+
 use kube::{Api, Resource as _, ResourceExt as _, api::DynamicObject};
 use seedbed_crds::{DevCluster, KubernetesRelease, NodePool, conditions::condition};
-use seedbed_seed::Instance;
+use seedbed_seed::{Instance, MachineType};
 
 use crate::{
+    blueprint::push,
     bundled,
+    commands::addon,
     error::Error,
     objects::{HasState, Key, State},
     seed_cluster::SeedCluster,
@@ -26,14 +30,22 @@ pub(super) struct Sample {
     pub(super) has_addons: bool,
 }
 
+/// Returns true if the kernel of such machines has the queues of nftables, which the add-on for NetworkPolicies needs.
+pub(super) fn can_enforce_policies(machines: MachineType) -> bool {
+    let rule = "table inet seedbed-check { chain check { queue num 1; }; }";
+    machines != MachineType::Container
+        || Command::new("nft").args(["--check", rule]).output().is_ok_and(|output| output.status.success())
+}
+
 /// Creates the sample with this version of Kubernetes if the instance has never had it, and waits until what exists of it is ready.
 pub(super) async fn ensure_ready(
     waiter: &Waiter<'_>,
     instance: &Instance,
     version: &str,
+    has_policies: bool,
 ) -> Result<Sample, Error> {
     let Waiter { seed, console, .. } = waiter;
-    let manifests = manifests(version)?;
+    let manifests = manifests(version, has_policies)?;
     if instance.is_sample_pending() {
         // The sample's machines need the images on the host.
         console.activity("release", "copying the guest image to the storage pool");
@@ -81,12 +93,15 @@ pub(super) async fn ensure_ready(
 }
 
 /// Returns the cluster and the pool as they are in the sample's file, without defaults.
-fn manifests(version: &str) -> Result<[DynamicObject; 2], Error> {
+fn manifests(version: &str, has_policies: bool) -> Result<[DynamicObject; 2], Error> {
     let objects = serde_saphyr::from_multiple::<DynamicObject>(bundled::SAMPLE).ok();
     let [mut cluster, pool] = objects.and_then(|objects| objects.try_into().ok()).ok_or_else(|| {
         Error::unexpected(bundled::SAMPLE_PATH, "other objects", "a DevCluster and a NodePool")
     })?;
     cluster.data["spec"]["version"] = version.into();
+    if has_policies {
+        push(&mut cluster.data["spec"]["addons"], serde_json::json!({"name": addon::NETWORK_POLICIES}));
+    }
     Ok([cluster, pool])
 }
 
@@ -119,7 +134,7 @@ mod tests {
 
     #[test]
     fn sample_gets_the_version_of_the_first_release() {
-        let [cluster, pool] = manifests("v1.34.3").unwrap();
+        let [cluster, pool] = manifests("v1.34.3", false).unwrap();
         assert_eq!(cluster.try_parse::<DevCluster>().unwrap().spec.version, "v1.34.3");
         assert_eq!(pool.try_parse::<NodePool>().unwrap().spec.cluster_ref.name, "demo");
     }

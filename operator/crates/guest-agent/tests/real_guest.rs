@@ -8,6 +8,7 @@
 // Helpers may panic: this fails the test that calls them.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::future::Future;
 use std::io::{self, Read};
@@ -119,6 +120,7 @@ impl Made {
                 }],
                 reservations: vec![],
                 owner: owner.clone(),
+                records: BTreeSet::new(),
             },
             domain: DomainSpec {
                 name: format!("{prefix}.node"),
@@ -141,6 +143,7 @@ impl Made {
                     serial: None,
                 }],
                 nics: vec![NicSpec { network: prefix, mac: MAC.to_owned() }],
+                shares: Vec::new(),
             },
             owner,
             volumes,

@@ -1,5 +1,6 @@
 //! Data that callers exchange with a host.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Debug};
 use std::io::{self, Read};
 use std::net::Ipv4Addr;
@@ -161,6 +162,8 @@ pub struct NetworkInfo {
     pub cidr: Option<Ipv4Net>,
     /// DHCP reservations.
     pub reservations: Vec<Reservation>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub records: BTreeSet<DnsRecord>,
 }
 
 impl NetworkInfo {
@@ -202,7 +205,17 @@ pub struct NetworkSpec {
     /// Initial DHCP reservations. They are not compared with those of an existing network, which may have
     /// more.
     pub reservations: Vec<Reservation>,
+    /// These replace the records of an existing network. No two have the same address or name.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub records: BTreeSet<DnsRecord>,
     pub owner: Owner,
+}
+
+/// A record of a network's DNS server.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum DnsRecord {
+    Host { address: Ipv4Addr, names: BTreeSet<String> },
+    Text { name: String, value: String },
 }
 
 /// A DNS domain with one address.
@@ -337,6 +350,15 @@ pub struct DomainSpec {
     pub disks: Vec<DiskSpec>,
     /// Network cards, in the order eth0, eth1, …
     pub nics: Vec<NicSpec>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shares: Vec<Share>,
+}
+
+/// A directory of the host in a guest. A container has the one at position N at `/var/lib/seedbed/mounts/N`. A virtual machine has to
+/// mount it there, from the virtiofs `seedbed-N`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Share {
+    pub path: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -78,6 +78,7 @@ fn machine(name: &str) -> DomainSpec {
         boot: Boot::Disk,
         disks: Vec::new(),
         nics: Vec::new(),
+        shares: Vec::new(),
     }
 }
 
@@ -126,6 +127,7 @@ async fn domain_start_requires_disks_and_network() {
         wildcard_domains: Vec::new(),
         reservations: Vec::new(),
         owner: owner.clone(),
+        records: BTreeSet::new(),
     };
     host.ensure_network(&network).await.unwrap();
     host.start_domain(&spec.name, &owner).await.unwrap();
@@ -174,6 +176,7 @@ async fn networks_cannot_share_range_or_bridge() {
         wildcard_domains: Vec::new(),
         reservations: Vec::new(),
         owner: fixture.owner(0),
+        records: BTreeSet::new(),
     };
     host.ensure_network(&network("a", "br-a", "10.64.0.0/24")).await.unwrap();
     for (bridge, cidr) in [("br-a", "10.64.1.0/24"), ("br-b", "10.64.0.128/25")] {

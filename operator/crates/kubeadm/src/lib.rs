@@ -26,6 +26,7 @@ pub mod diagnosis;
 mod drop_in;
 pub mod etcd_recovery;
 pub mod job;
+mod mounts;
 pub mod node_images;
 pub mod node_settings;
 pub mod patch;

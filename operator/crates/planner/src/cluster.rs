@@ -154,6 +154,8 @@ pub struct SpecError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NetworkState {
     Active,
+    /// The network is active, and has other host aliases or peers than the spec.
+    Outdated,
     /// The network does not exist or is not started.
     Missing,
     /// Another owner has a network with this name. The value says who.
@@ -177,6 +179,7 @@ crate::effect::effects! {
         UpdateSecretOwners => "updating the owner references of the Secrets",
         /// Create and start the network.
         EnsureNetwork => "creating the network",
+        UpdateNetwork => "updating the names and the peers of the network",
         /// Delete allocations and DHCP reservations of machines that do not exist.
         DeleteStaleReservations => "deleting stale DHCP reservations",
         /// Restore missing DHCP reservations of running machines.
@@ -228,7 +231,8 @@ impl Effect {
     pub fn is_maintenance(&self) -> bool {
         matches!(
             self,
-            Self::ScaleControlPlane(..)
+            Self::UpdateNetwork
+                | Self::ScaleControlPlane(..)
                 | Self::RecordRecovery(..)
                 | Self::RebuildEtcd(..)
                 | Self::DeleteFencedMachines(..)
@@ -328,6 +332,7 @@ pub fn decide(observed: &ClusterObservation, assessment: &Assessment) -> Decisio
             );
         }
         Observed::Known(NetworkState::Missing) => return Decision::Run(Effect::EnsureNetwork),
+        Observed::Known(NetworkState::Outdated) => return Decision::Run(Effect::UpdateNetwork),
         Observed::Known(NetworkState::Active) => {}
     }
     let is_outdated = |machine: &ControlPlaneMachine| !machine.up_to_date && !machine.deleting;

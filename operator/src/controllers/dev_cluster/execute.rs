@@ -47,7 +47,7 @@ pub async fn execute(
             ctx.cluster_state.create_pki(cluster, scope.source().map(|source| &source.keys)).await
         }
         Effect::UpdateSecretOwners => ctx.cluster_state.update_secret_owners(cluster).await,
-        Effect::EnsureNetwork => network::ensure_network(scope, ctx).await,
+        Effect::EnsureNetwork | Effect::UpdateNetwork => network::ensure_network(scope, ctx).await,
         Effect::DeleteStaleReservations => network::delete_stale_reservations(scope, ctx).await,
         Effect::RestoreReservations => network::restore_reservations(scope, ctx).await,
         Effect::CreateControlPlane => create_control_plane(scope, 0, &cluster.spec.version, ctx).await,

@@ -171,6 +171,8 @@ fn may_have_data(cluster: &DevCluster, machines: &[DevMachine]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use jiff::Timestamp;
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
     use seedbed_hypervisor::Reservation;
@@ -188,6 +190,7 @@ mod tests {
             bridge: None,
             cidr: Some("10.64.7.0/24".parse().unwrap()),
             reservations,
+            records: BTreeSet::new(),
         }
     }
 

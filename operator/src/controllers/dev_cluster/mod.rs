@@ -2,6 +2,7 @@
 //! to it.
 
 mod addons;
+mod dns_records;
 mod etcd_recovery;
 mod execute;
 mod expiry;

@@ -11,6 +11,7 @@ use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::NetworkState;
 use seedbed_planner::{Observed, ipam, names};
 
+use super::dns_records;
 use super::scope::ClusterScope;
 use crate::cache::live;
 use crate::cluster_state::allocations::{self, StoredAllocations};
@@ -31,7 +32,10 @@ pub fn state(
     Observed::from(found).map(|found| match found {
         None => NetworkState::Missing,
         Some(network) => match &network.owner {
-            Some(owner) if owner.cluster_uid == uid && network.active => NetworkState::Active,
+            Some(owner) if owner.cluster_uid == uid && network.active => {
+                let is_current = dns_records::desired(scope).is_none_or(|records| records == network.records);
+                if is_current { NetworkState::Active } else { NetworkState::Outdated }
+            }
             Some(owner) if owner.cluster_uid == uid => NetworkState::Missing,
             Some(owner) => NetworkState::Foreign(format!(
                 "its metadata names cluster {}/{} with UID {}, expected {uid}",
@@ -206,6 +210,7 @@ pub async fn ensure_network(scope: &ClusterScope, ctx: &ControllerContext) -> Re
         dns_domain: names::dns_zone(&namespace, &name),
         wildcard_domains: ingress.into_iter().chain(api_server).collect(),
         reservations: allocations::reservations(&stored),
+        records: dns_records::desired(scope).unwrap_or_default(),
         owner: Owner { seed_uid: Some(ctx.seed_uid.clone()), ..scope.owner() },
     };
     Ok(hypervisor.ensure_network(&spec).await?)

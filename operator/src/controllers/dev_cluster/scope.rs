@@ -7,6 +7,7 @@ use seedbed_hypervisor::{Hypervisor, Owner};
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::decision::Wait;
 use seedbed_planner::local_volumes::LocalVolumes;
+use seedbed_planner::peers::{self, Peers};
 use seedbed_planner::{Observed, names};
 
 use super::pod_problems::PodProblems;
@@ -34,6 +35,7 @@ pub struct ClusterScope {
     pub config: Option<ClusterConfig>,
     pub machines: Vec<DevMachine>,
     pub pools: Vec<NodePool>,
+    pub peers: Peers,
     /// The snapshot of a clone that is not initialized, or why it cannot use it.
     pub source: Option<Result<Source, Wait>>,
     /// How to approve its upgrade, while that waits for it.
@@ -161,7 +163,9 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
         Some(source) => Some(snapshots::load(&source.snapshot_ref.name, &cluster, &cluster, ctx).await?),
         None => None,
     };
+    let find = |namespace: &str, name: &str| ctx.caches.cluster(namespace, name);
     let mut scope = ClusterScope {
+        peers: host.as_ref().map(|(host, _)| peers::decide(&cluster, host, find)).unwrap_or_default(),
         source,
         missing_approval: waiting.and_then(|waiting| upgrade::missing_approval(&waiting, &cluster)),
         pod_problems,

@@ -55,6 +55,15 @@ pub async fn validate(
         }
         message => warnings.extend(message),
     }
+    match seedbed_planner::mounts::check(&spec.control_plane.machine.mounts, host) {
+        Err(message) if !is_running => {
+            return problem(Reason::InvalidSpec, format!("spec.controlPlane.{message}"));
+        }
+        result => warnings.extend(result.err()),
+    }
+    if let Some(message) = super::dns_records::invalid_alias(spec) {
+        return problem(Reason::InvalidSpec, message);
+    }
     if lacks_network && let Some(message) = refusal(scope, host, ctx).await? {
         return problem(Reason::HostRefusesCluster, message);
     }

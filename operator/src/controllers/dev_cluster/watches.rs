@@ -10,7 +10,7 @@ use kube::runtime::reflector::ObjectRef;
 use seedbed_crds::{DevCluster, KubernetesRelease};
 
 use crate::cache::SharedWatches;
-use crate::cache::index::{NO_HOST, host_key};
+use crate::cache::index::{NO_HOST, cluster_key, host_key};
 use crate::kube_ext::metadata::object_ref;
 use crate::reconcile::ControllerContext;
 use crate::resources::changes;
@@ -22,13 +22,19 @@ pub fn controller(
     ctx: &Arc<ControllerContext>,
     watches: &SharedWatches,
 ) -> Controller<DeserializeGuard<DevCluster>> {
-    let (on_host, on_release) = (ctx.clone(), ctx.clone());
+    let (on_host, on_release, on_peer) = (ctx.clone(), ctx.clone(), ctx.clone());
     watches
         .clusters
         .controller()
         .reconcile_on(watches.machines.map_changed_to(changes::of_machine, |machine| {
             let name = machine.0.as_ref().ok()?.spec.cluster_ref.name.clone();
             Some(ObjectRef::new(&name).within(&machine.namespace()?))
+        }))
+        .reconcile_on(watches.clusters.map_changed_to(changes::of_cluster, move |peer| {
+            on_peer
+                .caches
+                .cluster_index
+                .object_refs(&cluster_key(&peer.namespace().unwrap_or_default(), &peer.name_any()))
         }))
         .reconcile_on(watches.restores.map_changed_to(changes::of_restore, |restore| {
             let name = restore.0.as_ref().ok()?.spec.cluster_ref.name.clone();

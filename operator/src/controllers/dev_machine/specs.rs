@@ -1,7 +1,7 @@
 //! Describes the volumes, the domain and the configuration of a machine for its host.
 
 use seedbed_crds::{ExtraDisk, Quantity};
-use seedbed_hypervisor::{Boot, DiskSpec, DomainSpec, NicSpec, Owner, VolumeFormat, VolumeSpec};
+use seedbed_hypervisor::{Boot, DiskSpec, DomainSpec, NicSpec, Owner, Share, VolumeFormat, VolumeSpec};
 use seedbed_planner::names;
 
 use super::scope::MachineScope;
@@ -32,6 +32,7 @@ pub fn config(scope: &MachineScope) -> Result<MachineConfig<'_>, ReconcileError>
         role: scope.machine.spec.role,
         provider_id: machine::provider_id(&scope.machine, allocation),
         source: scope.machine.spec.source.as_ref(),
+        mounts: &scope.machine.spec.machine.mounts,
         allocation,
         node_cidr,
     })
@@ -65,6 +66,10 @@ fn release(scope: &MachineScope) -> Result<&seedbed_crds::KubernetesRelease, Rec
 }
 
 pub fn domain_spec(scope: &MachineScope, seed_uid: &str) -> Result<DomainSpec, ReconcileError> {
+    // No pool or cluster has checked the machines of a snapshot.
+    let mounts = &scope.machine.spec.machine.mounts;
+    seedbed_planner::mounts::check(mounts, &scope.host)
+        .map_err(|why| ReconcileError::step(StepKind::Render, why))?;
     let [root, cidata] = scope.volumes();
     let size = machine::desired_size(&scope.machine);
     let capabilities = capabilities::of(&scope.host.spec);
@@ -98,6 +103,7 @@ pub fn domain_spec(scope: &MachineScope, seed_uid: &str) -> Result<DomainSpec, R
         .chain(extra)
         .collect(),
         nics: vec![nic(scope)?],
+        shares: mounts.iter().map(|mount| Share { path: mount.host_path.clone() }).collect(),
     })
 }
 

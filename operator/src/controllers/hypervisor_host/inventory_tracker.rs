@@ -61,6 +61,8 @@ fn changed_entries<'a, T: PartialEq>(
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     fn network(cluster: &str, active: bool) -> NetworkInfo {
@@ -78,6 +80,7 @@ mod tests {
             bridge: None,
             cidr: None,
             reservations: Vec::new(),
+            records: BTreeSet::new(),
         }
     }
 

@@ -254,6 +254,7 @@ mod tests {
             bridge: None,
             cidr: None,
             reservations: Vec::new(),
+            records: BTreeSet::new(),
         }
     }
 

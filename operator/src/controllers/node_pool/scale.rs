@@ -186,6 +186,9 @@ fn usable_cluster<'a>(scope: &'a PoolScope, ctx: &ControllerContext) -> Result<&
     if let Err(error) = validation {
         return Err(ReadySummary::Stalled(error.reason(), error.to_string()));
     }
+    if let Err(message) = seedbed_planner::mounts::check(&pool.spec.machine.mounts, &host) {
+        return Err(ReadySummary::Stalled(Reason::InvalidSpec, format!("spec.{message}")));
+    }
     if let Some(invalid) = cluster.condition(condition::SPEC_VALID).filter(|c| c.status == "False") {
         let message = format!("the spec of the DevCluster is invalid: {}", invalid.message);
         return Err(ReadySummary::Progressing(Reason::InvalidSpec, message));

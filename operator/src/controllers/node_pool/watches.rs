@@ -9,7 +9,7 @@ use kube::runtime::reflector::ObjectRef;
 use seedbed_crds::NodePool;
 
 use crate::cache::SharedWatches;
-use crate::cache::index::cluster_key;
+use crate::cache::index::{cluster_key, host_key};
 use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::object_ref;
 use crate::reconcile::ControllerContext;
@@ -22,6 +22,7 @@ pub fn controller(
     watches: &SharedWatches,
 ) -> Controller<DeserializeGuard<NodePool>> {
     let (on_cluster, on_upgrade, on_restore) = (ctx.clone(), ctx.clone(), ctx.clone());
+    let on_host = ctx.clone();
     watches
         .pools
         .controller()
@@ -33,6 +34,19 @@ pub fn controller(
             let pools = cluster.0.as_ref().map(|c| on_cluster.caches.pools_of_cluster(c)).unwrap_or_default();
             pools.iter().map(object_ref).collect::<Vec<_>>()
         }))
+        .reconcile_on(watches.hosts.map_changed_to(
+            |host| host.spec.allowed_mount_paths.clone(),
+            move |host| {
+                let caches = &on_host.caches;
+                let clusters = caches.cluster_index.get(&host_key(&host.name_any()));
+                clusters
+                    .iter()
+                    .flat_map(|(namespace, name)| {
+                        caches.pool_index.object_refs(&cluster_key(namespace, name))
+                    })
+                    .collect::<Vec<_>>()
+            },
+        ))
         .reconcile_on(watches.restores.map_changed_to(changes::of_restore, move |restore| {
             let key = restore
                 .0

@@ -341,5 +341,6 @@ fn domain(name: &str) -> DomainSpec {
         boot: Boot::Disk,
         disks: Vec::new(),
         nics: Vec::new(),
+        shares: Vec::new(),
     }
 }

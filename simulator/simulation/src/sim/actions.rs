@@ -550,5 +550,6 @@ fn foreign_domain(name: &str) -> DomainSpec {
         boot: Boot::Disk,
         disks: Vec::new(),
         nics: Vec::new(),
+        shares: Vec::new(),
     }
 }

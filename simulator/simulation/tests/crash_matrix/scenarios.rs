@@ -331,7 +331,12 @@ async fn in_place(run: &mut ScenarioRun) {
     run.until("resized", async |env| worker(env)["status"]["size"]["memory"] == "3072Mi").await;
     until_ready(run, 2).await;
     run.env.host().machines.fail_jobs("default.demo-w-0", 1, Failure::Late);
-    patch_spec(run, "DevCluster", "demo", &json!({"ssh": {"authorizedKeys": ["ssh-ed25519 AAAA"]}}));
+    patch_spec(
+        run,
+        "DevCluster",
+        "demo",
+        &json!({"ssh": {"authorizedKeys": ["ssh-ed25519 AAAA"]}, "hostAliases": [{"hostnames": ["a.test"]}]}),
+    );
     run.until("updated", async |env| {
         let is_updated = |update: &Value| update.is_object() && update["token"].is_null();
         env.list("DevMachine").iter().all(|machine| is_updated(&machine["status"]["settings"]))

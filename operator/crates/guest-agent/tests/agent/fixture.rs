@@ -116,6 +116,7 @@ impl Setting {
             boot: Boot::Disk,
             disks: Vec::new(),
             nics: Vec::new(),
+            shares: Vec::new(),
         };
         host.define_domain(&spec).await.unwrap();
         host.start_domain(NAME, &owner).await.unwrap();

@@ -96,6 +96,7 @@ impl Fixture {
             }],
             nics: Vec::<NicSpec>::new(),
             name,
+            shares: Vec::new(),
         }
     }
 

@@ -1,5 +1,6 @@
 //! Tests of networks.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use super::{Failure, Fixture, Report, conflict, ensure, equal};
@@ -28,6 +29,7 @@ pub(super) fn spec(fixture: &Fixture) -> NetworkSpec {
         }],
         reservations: vec![reservation(fixture, 9)],
         owner: fixture.owner(0),
+        records: BTreeSet::new(),
     }
 }
 

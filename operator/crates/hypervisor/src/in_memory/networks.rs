@@ -3,6 +3,7 @@
 use super::error::CallError;
 use super::state::State;
 use crate::{NetworkInfo, NetworkSpec, Owner, Reservation};
+use std::collections::BTreeSet;
 
 impl State {
     pub(super) fn add_foreign_network(&mut self, name: &str) {
@@ -13,6 +14,7 @@ impl State {
             bridge: None,
             cidr: None,
             reservations: Vec::new(),
+            records: BTreeSet::new(),
         });
     }
 
@@ -32,6 +34,7 @@ impl State {
                     &describe(Some(&spec.bridge), Some(spec.cidr.trunc())),
                 ));
             }
+            found.records.clone_from(&spec.records);
             if found.active {
                 return Ok(());
             }
@@ -45,6 +48,7 @@ impl State {
             bridge: Some(spec.bridge.clone()),
             cidr: Some(spec.cidr.trunc()),
             reservations: spec.reservations.clone(),
+            records: spec.records.clone(),
         });
         network.active = true;
         Ok(())

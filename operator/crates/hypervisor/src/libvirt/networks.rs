@@ -9,9 +9,10 @@ use virt::sys;
 
 use super::session::Session;
 use super::xml::{
-    Driver, NAMESPACE, NetworkXml, check_format, parse_network, render_network, render_reservation,
+    Driver, NAMESPACE, NetworkXml, check_format, parse_network, render_network, render_record,
+    render_reservation,
 };
-use crate::{HypervisorError, NetworkInfo, NetworkSpec, Owner, Reservation};
+use crate::{DnsRecord, HypervisorError, NetworkInfo, NetworkSpec, Owner, Reservation};
 
 /// Selects the only `<ip>` element that has DHCP, or can have it.
 const ANY_IP_ELEMENT: i32 = -1;
@@ -50,6 +51,7 @@ impl Session {
         let map_error = |error| self.map_error(&error);
         let network = if let Some(network) = self.owned_network(&spec.name, &spec.owner)? {
             self.check_network(spec, &self.network_xml(&network, 0)?)?;
+            self.update_records(&network, spec)?;
             network
         } else {
             let xml = render_network(spec).map_err(|error| self.xml_error(&error))?;
@@ -60,6 +62,28 @@ impl Session {
         }
         if !network.is_active().map_err(map_error)? {
             network.create().map_err(map_error)?;
+        }
+        Ok(())
+    }
+
+    /// The live state comes last, so that a caller who finds the records there need not repeat the call.
+    fn update_records(&self, network: &Network, spec: &NetworkSpec) -> Result<(), HypervisorError> {
+        for (state, view) in self.states(network)? {
+            let found = self.network_xml(network, view)?.records;
+            let deleted =
+                found.difference(&spec.records).map(|old| (sys::VIR_NETWORK_UPDATE_COMMAND_DELETE, old));
+            let added =
+                spec.records.difference(&found).map(|new| (sys::VIR_NETWORK_UPDATE_COMMAND_ADD_LAST, new));
+            for (command, record) in deleted.chain(added) {
+                let section = match record {
+                    DnsRecord::Host { .. } => sys::VIR_NETWORK_SECTION_DNS_HOST,
+                    DnsRecord::Text { .. } => sys::VIR_NETWORK_SECTION_DNS_TXT,
+                };
+                let xml = render_record(record).map_err(|error| self.xml_error(&error))?;
+                network
+                    .update(command, section, ANY_IP_ELEMENT, &xml, state)
+                    .map_err(|error| self.map_error(&error))?;
+            }
         }
         Ok(())
     }
@@ -204,6 +228,7 @@ impl Session {
             bridge: parsed.bridge,
             cidr: parsed.cidr,
             reservations: parsed.reservations,
+            records: parsed.records,
         })
     }
 

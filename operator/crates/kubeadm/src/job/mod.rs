@@ -20,7 +20,7 @@ use std::{
 
 use pki_files::PKI_DIR;
 pub use pki_files::pki_files;
-use seedbed_crds::{Containerd, TimingProfile};
+use seedbed_crds::{Containerd, Mount, TimingProfile};
 use seedbed_guest_agent::GuestFile;
 use seedbed_pki::ClusterPki;
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ use crate::{
     cni,
     config::{CRI_SOCKET, KUBEADM_CONFIG, RenderedInit, RenderedJoin, SECRETS_DIR},
     containerd::{self, ContainerdError},
-    drop_in, shell, virtual_ip,
+    drop_in, mounts, shell, virtual_ip,
 };
 
 /// The directories in which `kubeadm reset` deletes files. The script copies the job's files there after the reset.
@@ -59,6 +59,7 @@ pub struct Machine {
     /// The address of the API server, which keepalived gives to one of the control plane nodes. `None` for workers.
     pub virtual_ip: Option<Ipv4Addr>,
     pub files: Vec<GuestFile>,
+    pub mounts: Vec<Mount>,
     /// The files of the pod network, including [`crate::cni::UNIT_FILE`]. Empty if the user installs a pod network.
     pub network: Vec<GuestFile>,
     /// The settings of containerd.
@@ -78,6 +79,7 @@ impl fmt::Debug for Machine {
             .field("address", &self.address)
             .field("virtual_ip", &self.virtual_ip)
             .field("files", &self.files)
+            .field("mounts", &self.mounts)
             .field("network", &self.network)
             .field("containerd", &self.containerd)
             .field("timing", &self.timing)
@@ -157,6 +159,9 @@ fn job(
     files.extend_from_slice(&machine.files);
     files.extend(drop_in::files(machine.timing));
     files.extend(machine.virtual_ip.into_iter().flat_map(|ip| virtual_ip::files(ip, machine.timing)));
+    let (mount_files, mount_call) = mounts::render(&machine.mounts);
+    files.extend(mount_files);
+    let calls: Vec<_> = services::commands(&files).into_iter().chain(mount_call).collect();
     let has_pod_network = machine.network.iter().any(|file| file.path == cni::UNIT_FILE);
     let script = [
         variables_of_role,
@@ -172,7 +177,7 @@ fn job(
             ("pod_network", if has_pod_network { cni::UNIT } else { "" }),
         ]),
         shell::array("authorities", &services::authorities(&files)),
-        shell::array("systemctl_calls", &services::commands(&files)),
+        shell::array("systemctl_calls", &calls),
         shell::array("pre_commands", &machine.pre_commands),
         shell::array("post_commands", &machine.post_commands),
         include_str!("bootstrap.sh").to_owned(),

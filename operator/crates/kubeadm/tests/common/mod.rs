@@ -62,6 +62,7 @@ pub fn machine(hostname: &str, last: u8) -> Machine {
         timing: TimingProfile::Standard,
         pre_commands: vec![],
         post_commands: vec![],
+        mounts: Vec::new(),
     }
 }
 

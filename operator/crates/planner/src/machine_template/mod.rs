@@ -105,8 +105,7 @@ impl Template<'_> {
         let commands = |of_cluster: &[String], of_pool: Option<&Vec<String>>| {
             of_cluster.iter().chain(of_pool.into_iter().flatten()).cloned().collect::<Value>()
         };
-        // The other settings of a control plane cannot change once the cluster is initialized.
-        digest(&json!([
+        let mut values = json!([
             machine.disk.bytes(),
             Vec::from_iter(disks),
             cluster.cni.type_,
@@ -118,7 +117,14 @@ impl Template<'_> {
                 .iter()
                 .map(|taint| json!([taint.key, taint.value, taint.effect]))
                 .collect::<Value>()),
-        ]))
+        ]);
+        // Later fields count only if they are set, so that existing machines keep their hash.
+        if let Some(values) = values.as_array_mut() {
+            values.extend(
+                machine.mounts.iter().map(|mount| json!([mount.host_path, mount.node_path, mount.read_only])),
+            );
+        }
+        digest(&values)
     }
 }
 

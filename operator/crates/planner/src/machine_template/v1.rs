@@ -30,7 +30,7 @@ pub(super) fn has_current_settings(
         let resources = &cluster.control_plane.machine;
         let mut template = Template::new(cluster, MachineRole::ControlPlane, resources, None, contents);
         template.version = &machine.version;
-        template.control_plane = Some((&cluster.network, &cluster.api_server, release));
+        template.control_plane = Some((ranges(cluster), &cluster.api_server, release));
         hash(&template) == machine.template_hash
     })
 }
@@ -59,6 +59,8 @@ struct Template<'a> {
     /// valid.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     extra_disks: BTreeMap<&'a str, Option<u64>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    mounts: &'a Vec<seedbed_crds::Mount>,
     cni: seedbed_crds::Cni,
     containerd: &'a Option<seedbed_crds::Containerd>,
     ssh: &'a Option<seedbed_crds::Ssh>,
@@ -76,11 +78,8 @@ struct Template<'a> {
     control_plane: Option<ControlPlaneFields<'a>>,
 }
 
-type ControlPlaneFields<'a> = (
-    &'a seedbed_crds::Network,
-    &'a Option<seedbed_crds::ApiServer>,
-    &'a Option<seedbed_crds::LocalReference>,
-);
+type ControlPlaneFields<'a> =
+    (seedbed_crds::Network, &'a Option<seedbed_crds::ApiServer>, &'a Option<seedbed_crds::LocalReference>);
 
 impl<'a> Template<'a> {
     fn new(
@@ -109,6 +108,7 @@ impl<'a> Template<'a> {
                 .iter()
                 .map(|disk| (disk.name.as_str(), disk.size.bytes()))
                 .collect(),
+            mounts: &machine.mounts,
             // Helm updates the pod network on running nodes.
             cni: seedbed_crds::Cni { type_: cluster.cni.type_, ..seedbed_crds::Cni::default() },
             containerd: &cluster.containerd,
@@ -123,12 +123,17 @@ impl<'a> Template<'a> {
                 None => cluster.control_plane.node_taints.as_ref().map(|t| t.iter().collect()),
             },
             control_plane: (role == MachineRole::ControlPlane).then_some((
-                &cluster.network,
+                ranges(cluster),
                 &cluster.api_server,
                 &cluster.release_ref,
             )),
         }
     }
+}
+
+/// Returns the network without its peers, which no machine knows.
+fn ranges(cluster: &DevClusterSpec) -> seedbed_crds::Network {
+    seedbed_crds::Network { peers: Vec::new(), ..cluster.network.clone() }
 }
 
 fn hash(template: &Template<'_>) -> String {

@@ -64,7 +64,7 @@ pub fn network(observed: &ClusterObservation, decision: &Decision) -> ConditionU
     use seedbed_planner::cluster::NetworkState;
     let type_ = condition::NETWORK_READY;
     match (&observed.network, decision) {
-        (Observed::Known(NetworkState::Active), _) => {
+        (Observed::Known(NetworkState::Active | NetworkState::Outdated), _) => {
             ConditionUpdate::new(type_, true, Reason::NetworkActive, "the network is up")
         }
         (_, Decision::Wait(wait)) if wait.stalled => {

@@ -67,6 +67,10 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
         version_drift(scope, assessment),
     ];
     updates.extend(host_selected(cluster));
+    updates.extend(seedbed_planner::peers::condition(
+        &scope.peers,
+        observed.network.known() == Some(&seedbed_planner::cluster::NetworkState::Active),
+    ));
     updates.extend(scope.missing_approval.iter().map(|how| {
         let message = format!("to commit the upgrade, {how}");
         ConditionUpdate::new(condition::UPGRADE_APPROVED, false, Reason::WaitingForApproval, message)
@@ -377,6 +381,7 @@ mod tests {
                 ..CachedState::unknown("the test has no cluster")
             },
             child_has_synced: true,
+            peers: Vec::new(),
         }
     }
 

@@ -91,12 +91,19 @@ pub(crate) fn render_container(spec: &DomainSpec, sources: ContainerSources<'_>)
         .child(Element::new("source").attribute("dir", sources.images))
         .child(Element::new("target").attribute("dir", IMAGES_DIR))
         .child(Element::new("readonly"));
+    let shares = spec.shares.iter().enumerate().map(|(position, share)| {
+        Element::new("filesystem")
+            .attribute("type", "mount")
+            .child(Element::new("source").attribute("dir", &share.path))
+            .child(Element::new("target").attribute("dir", format!("/var/lib/seedbed/mounts/{position}")))
+    });
     let console = |port: u8| {
         let target = Element::new("target").attribute("type", "lxc").attribute("port", port);
         Element::new("console").attribute("type", "pty").child(target)
     };
     let devices = Element::new("devices")
         .children([root, images])
+        .children(shares)
         .children(sources.disks.iter().map(disk))
         .children(spec.nics.iter().map(nic))
         // The guest agent uses the second console.
@@ -146,6 +153,7 @@ mod tests {
             boot: Boot::Disk,
             disks: Vec::new(),
             nics: Vec::new(),
+            shares: Vec::new(),
         };
         let sources =
             ContainerSources { root: "/pool/root", images: "/pool/shared", environment: &[], disks };

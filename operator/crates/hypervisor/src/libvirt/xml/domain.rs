@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 use super::element::{Element, XmlError};
 use super::metadata::{listed_disks, metadata, owner_of};
+use super::virtiofs;
 use super::volume::format_name;
 use crate::{AttachedDisk, Boot, DiskSpec, DomainSpec, DomainType, NicSpec, Owner, VolumeFormat};
 
@@ -126,6 +127,7 @@ pub(crate) fn render_domain(
         domain = domain
             .child(Element::new("features").child(Element::new("acpi")).child(Element::new("apic")))
             .child(cpu(spec))
+            .children(virtiofs::memory(&spec.shares))
             .child(Element::new("clock").attribute("offset", "utc"));
     }
     let label = || Element::new("seclabel").attribute("type", "none").attribute("model", APPARMOR);
@@ -186,6 +188,7 @@ fn devices(spec: &DomainSpec, pool: &str, driver: Driver) -> Element {
                 .attribute("type", "unix")
                 .child(Element::new("target").attribute("type", "virtio").attribute("name", AGENT_CHANNEL)),
         )
+        .children(virtiofs::devices(&spec.shares))
         .child(Element::new("serial").attribute("type", "pty"))
         .child(
             Element::new("rng")
@@ -438,6 +441,7 @@ mod tests {
                 disk_spec("extra", VolumeFormat::Raw, Some("data")),
             ],
             nics: vec![NicSpec { network: "default.demo".to_owned(), mac: "52:54:00:00:00:01".to_owned() }],
+            shares: Vec::new(),
         }
     }
 

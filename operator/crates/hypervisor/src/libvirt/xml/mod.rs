@@ -7,6 +7,7 @@ mod metadata;
 mod network;
 mod pool;
 mod size;
+mod virtiofs;
 mod volume;
 
 pub(crate) use container::{ContainerDisk, ContainerSources, IMAGES_DIR, render_container};
@@ -18,7 +19,7 @@ pub(crate) use element::XmlError;
 pub(crate) use metadata::{
     ATTACHED_NAMESPACE, NAMESPACE, check_format, parse_disk_list, parse_metadata, render_disk_list,
 };
-pub(crate) use network::{NetworkXml, parse_network, render_network, render_reservation};
+pub(crate) use network::{NetworkXml, parse_network, render_network, render_record, render_reservation};
 pub(crate) use pool::{pool_path, render_pool};
 pub(crate) use size::resized;
 pub(crate) use volume::{VolumeXml, parse_volume, render_backup, render_volume};

@@ -1,12 +1,13 @@
 //! Renders and parses networks.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
 
 use super::element::{Element, XmlError};
 use super::metadata::{metadata, owner_of};
-use crate::{NetworkSpec, Owner, Reservation, WildcardDomain};
+use crate::{DnsRecord, NetworkSpec, Owner, Reservation, WildcardDomain};
 
 /// The parsed XML of a network.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,6 +16,7 @@ pub(crate) struct NetworkXml {
     pub bridge: Option<String>,
     pub cidr: Option<Ipv4Net>,
     pub reservations: Vec<Reservation>,
+    pub records: BTreeSet<DnsRecord>,
 }
 
 /// Hostname of the reservation for the host's own address. The reservation has no MAC address, so that it is
@@ -55,6 +57,10 @@ pub(crate) fn render_network(spec: &NetworkSpec) -> Result<String, XmlError> {
                 .attribute("delay", 0),
         )
         .child(Element::new("domain").attribute("name", &spec.dns_domain).attribute("localOnly", "yes"))
+        .children(
+            (!spec.records.is_empty())
+                .then(|| Element::new("dns").children(spec.records.iter().map(record_element))),
+        )
         .child(
             Element::new("ip")
                 .attribute("address", gateway)
@@ -83,6 +89,32 @@ pub(crate) fn gateway(cidr: Ipv4Net) -> Ipv4Addr {
     cidr.hosts().next().unwrap_or_else(|| cidr.network())
 }
 
+pub(crate) fn render_record(record: &DnsRecord) -> Result<String, XmlError> {
+    record_element(record).render()
+}
+
+fn record_element(record: &DnsRecord) -> Element {
+    match record {
+        DnsRecord::Host { address, names } => Element::new("host")
+            .attribute("ip", address)
+            .children(names.iter().map(|name| Element::new("hostname").text(name))),
+        DnsRecord::Text { name, value } => {
+            Element::new("txt").attribute("name", name).attribute("value", value)
+        }
+    }
+}
+
+fn records(dns: &Element) -> BTreeSet<DnsRecord> {
+    let hosts = dns.all("host").filter_map(|host| {
+        let names = host.all("hostname").map(|name| name.text.clone()).collect();
+        Some(DnsRecord::Host { address: host.value("ip")?.parse().ok()?, names })
+    });
+    let texts = dns.all("txt").filter_map(|text| {
+        Some(DnsRecord::Text { name: text.value("name")?.to_owned(), value: text.value("value")?.to_owned() })
+    });
+    hosts.chain(texts).collect()
+}
+
 /// Renders a DHCP reservation.
 pub(crate) fn render_reservation(reservation: &Reservation) -> Result<String, XmlError> {
     reservation_element(reservation).render()
@@ -104,6 +136,7 @@ pub(crate) fn parse_network(xml: &str) -> Result<NetworkXml, XmlError> {
         bridge: root.get("bridge").and_then(|bridge| bridge.value("name")).map(str::to_owned),
         cidr: ipv4.map(|(_, range)| range),
         reservations: ipv4.map(|(ip, _)| reservations(ip)).unwrap_or_default(),
+        records: root.get("dns").map(records).unwrap_or_default(),
     })
 }
 
@@ -160,6 +193,7 @@ mod tests {
                 machine: None,
                 machine_uid: None,
             },
+            records: BTreeSet::new(),
         }
     }
 
@@ -187,6 +221,7 @@ mod tests {
                 bridge: Some("sb-1".to_owned()),
                 cidr: Some(spec().cidr),
                 reservations: spec().reservations,
+                records: BTreeSet::new()
             }
         );
     }

@@ -1,0 +1,50 @@
+//! The DNS records of a cluster's network: its host aliases, and its peers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+
+use seedbed_crds::DevClusterSpec;
+use seedbed_hypervisor::DnsRecord;
+use seedbed_planner::ipam;
+use seedbed_planner::peers::Link;
+
+use super::scope::ClusterScope;
+
+const HOST_NAME: &str = "host.seedbed.internal";
+
+/// Returns the records; none before the cluster has a host and a node CIDR.
+pub fn desired(scope: &ClusterScope) -> Option<BTreeSet<DnsRecord>> {
+    let parse = |text: &Option<String>| text.as_ref()?.parse::<Ipv4Addr>().ok();
+    let gateway = ipam::gateway(&scope.allocations()?.node_cidr)?;
+    let host = parse(&scope.host.as_ref()?.0.spec.host_address).unwrap_or(gateway);
+    let mut hosts = BTreeMap::from([(host, BTreeSet::from([HOST_NAME.to_owned()]))]);
+    for alias in &scope.cluster.spec.host_aliases {
+        hosts.entry(parse(&alias.ip).unwrap_or(host)).or_default().extend(alias.hostnames.iter().cloned());
+    }
+    let hosts = hosts.into_iter().map(|(address, names)| DnsRecord::Host { address, names });
+    Some(hosts.chain(scope.peers.iter().flat_map(|(_, link)| link).map(peer_record)).collect())
+}
+
+/// libvirt has no setting that connects two networks. `config/libvirt/seedbed-peers` reads these records, and does it.
+fn peer_record(link: &Link) -> DnsRecord {
+    let value = match link.pods {
+        None => "nodes".to_owned(),
+        Some(pods) if link.has_static_routes => format!("pods-by-node={pods}"),
+        Some(pods) => format!("pods={pods}"),
+    };
+    DnsRecord::Text { name: format!("{}.peer.seedbed.internal", link.uid), value }
+}
+
+/// Describes a name in `spec.hostAliases` that cannot get its address.
+pub fn invalid_alias(spec: &DevClusterSpec) -> Option<String> {
+    let mut taken: BTreeSet<&str> =
+        spec.control_plane_endpoint.as_deref().into_iter().chain([HOST_NAME]).collect();
+    spec.host_aliases.iter().flat_map(|alias| &alias.hostnames).find_map(|name| {
+        let problem = match name.rsplit('.').next() {
+            Some("local" | "localhost") => "nodes ask no DNS server for this domain: use one such as .test",
+            _ if !taken.insert(name) => "it has an address already: remove it",
+            _ => return None,
+        };
+        Some(format!("spec.hostAliases has {name}, but {problem}"))
+    })
+}
