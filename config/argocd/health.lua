@@ -26,9 +26,10 @@ if ready == nil then
   return hs
 end
 local cause = ready
-if is_true(ready) and is_true(found.VersionDrift) then
-  -- A healthy cluster that does not run spec.version.
-  cause = found.UpgradeApproved or found.VersionDrift
+local drift = is_true(found.VersionDrift) and found.VersionDrift or found.SettingsDrift
+if is_true(ready) and is_true(drift) then
+  -- A healthy cluster that lacks the version or the settings of its spec.
+  cause = found.UpgradeApproved or drift
 end
 -- Ready does not wait for add-ons, but they are part of the spec.
 local addon_health = {AddonFailed = "Degraded", AddonNotReady = "Degraded", InstallingAddons = "Progressing"}
@@ -41,7 +42,7 @@ else
   hs.message = cause.reason
 end
 local reasons = {Paused = true, Hibernated = true, Halted = true, Suspended = true, Isolated = true, WaitingForApproval = true, UpgradeCancelled = true}
-local suspended = reasons[cause.reason] == true or cause == found.VersionDrift and cause.reason == "Restored"
+local suspended = reasons[cause.reason] == true or cause == drift and cause.reason == "Restored"
 if cause.reason == "PreflightFailed" then
   -- The upgrade starts when the cluster is no longer paused, unless there are other errors.
   suspended = true
@@ -57,7 +58,7 @@ elseif addon_health[cause.reason] ~= nil then
   hs.status = addon_health[cause.reason]
 elseif is_true(found.Stalled) then
   hs.status = "Degraded"
-elseif ready.reason == "ChildClusterUnreachable" and is_true(found.VersionDrift) and found.VersionDrift.reason == "UpgradeInProgress" then
+elseif ready.reason == "ChildClusterUnreachable" and is_true(drift) and drift.reason == "UpgradeInProgress" then
   -- An upgrade restarts the API server.
   hs.status = "Progressing"
 elseif ready.status == "Unknown" and ready.reason ~= "NotObserved" then

@@ -80,6 +80,23 @@ spec:
           spec:
             description: A machine that runs virtual machines, and how much of it they can use.
             properties:
+              allowedMountPaths:
+                description: |-
+                  The directories of the host that machines can mount, with everything below them. Whoever can create a cluster here is root
+                  in them, and the host follows symbolic links in them. Existing machines keep their mounts.
+                items:
+                  maxLength: 1024
+                  type: string
+                  x-kubernetes-validations:
+                  - message: must be an absolute path, such as /run/seedbed/simulator.sock
+                    rule: self.matches(r'^/')
+                maxItems: 64
+                type: array
+              connectsPeers:
+                description: >-
+                  Whether the host's libvirt runs the hook `seedbed-peers`, without which
+                  clusters cannot be peers.
+                type: boolean
               containerd:
                 description: |-
                   Settings of containerd for all machines on this host. Its registry mirrors are tried before those of a
@@ -224,6 +241,16 @@ spec:
                 maximum: 10000.0
                 minimum: 1.0
                 type: integer
+              hostAddress:
+                description: >-
+                  The IPv4 address of `host.seedbed.internal`. If unset, it is the host's address
+                  in each cluster's network.
+                maxLength: 45
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: must be an IPv4 address, such as 192.0.2.7
+                  rule: isIP(self) && ip(self).family() == 4
               images:
                 description: |-
                   Images that every node on this host has, so that pods run them with any pull policy. Each is a full name with tag and digest,

@@ -7,10 +7,12 @@ use kube::core::Duration;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use crate::common::{LocalReference, duration};
 use crate::open_enum::open_enum;
-use crate::upgrade_checks::{SoakBaseline, UpgradeCheck};
+use crate::settings::SettingsChange;
+use crate::upgrade_checks::{SoakBaseline, UpgradeCheck, preserve_unknown_fields};
 
 /// One Kubernetes upgrade of a `DevCluster`.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
@@ -42,6 +44,7 @@ use crate::upgrade_checks::{SoakBaseline, UpgradeCheck};
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
+    validation = ("!has(self.edit) || self.dryRun", "spec.edit needs dryRun: to apply it, edit the DevCluster"),
     validation = ("!self.dryRun || !self.cancel", "spec.cancel has nothing to cancel with dryRun: delete the ClusterUpgrade"),
     validation = ("!has(self.skipPreflight) || !self.skipPreflight.exists(c, c in ['VersionPath', 'Skew', 'Release'])", "VersionPath, Skew and Release cannot be skipped: no upgrade can be carried out against them")
 )]
@@ -49,12 +52,19 @@ pub struct ClusterUpgradeSpec {
     /// The `DevCluster` to upgrade, in the same namespace.
     pub cluster_ref: LocalReference,
     /// The Kubernetes version to upgrade to: a newer patch of the cluster's minor version, or any patch of
-    /// the next minor version.
+    /// the next minor version. With the version that the cluster runs, the upgrade only applies the changed settings of its spec.
     #[schemars(length(max = 20), regex(pattern = r"^v1\.[0-9]{1,3}\.[0-9]{1,3}$"))]
     pub version: String,
     /// If true, the upgrade is only planned and checked. Neither the cluster nor its host changes.
     #[serde(default)]
     pub dry_run: bool,
+    /// For a dry run: a JSON merge patch of the spec of the `DevCluster`. The plan then shows what that edit restarts or replaces.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    #[schemars(schema_with = "preserve_unknown_fields")]
+    pub edit: Map<String, Value>,
+    /// If true when the upgrade starts, it renews the certificates of the control plane, and applies no changed settings.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub renew_certificates: bool,
     /// If true, the upgrade is rolled back to the old version. Has no effect after the step `Commit`.
     #[serde(default)]
     pub cancel: bool,
@@ -141,6 +151,8 @@ open_enum! {
         /// etcd, kube-apiserver, kube-controller-manager and kube-scheduler are Ready on every control plane
         /// machine.
         ControlPlanePods,
+        /// No manifest that the upgrade writes again was edited by hand.
+        Manifests,
         /// etcd has a leader, no alarm, and free space in its database.
         Etcd,
         /// No control plane certificate expires during the upgrade or soon after it.
@@ -189,6 +201,10 @@ pub struct ClusterUpgradeStatus {
     /// The version to upgrade to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
+    /// The old and the new settings of the control plane, if the upgrade has started and changes them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "preserve_unknown_fields")]
+    pub settings: Option<Box<SettingsChange>>,
     /// The steps of the upgrade, in order. Empty if no upgrade path exists between the versions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<UpgradeStep>,
@@ -275,6 +291,8 @@ open_enum! {
     pub enum UpgradePhase {
         /// Checks the cluster.
         Preflight,
+        /// Restarts a control plane machine with other processors or memory.
+        Resize,
         /// Takes the snapshots from which the control plane can be restored.
         Snapshot,
         /// Copies the files and images of the new version to every node.
@@ -291,6 +309,8 @@ open_enum! {
         Nodes,
         /// Replaces kube-proxy and cluster DNS, and updates the cluster's add-ons.
         Addons,
+        /// Writes all Secrets again with the new key, and removes the old key.
+        Encryption,
         /// Checks the upgraded cluster.
         Verify,
     }

@@ -268,6 +268,16 @@ impl KubeadmDocument {
     }
 }
 
+/// Changes to kubeadm's configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct KubeadmSettings {
+    /// Patches that are applied in order to the configuration documents that the operator generates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub patches: Vec<KubeadmPatch>,
+}
+
 /// The format of a patch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum KubeadmPatchType {

@@ -43,6 +43,8 @@ conditions! {
     POINT_OF_NO_RETURN_PASSED = "PointOfNoReturnPassed" on ["ClusterUpgrade"],
     /// The Kubernetes version of the cluster differs from `spec.version`.
     VERSION_DRIFT = "VersionDrift" on ["DevCluster"],
+    /// The control plane runs with other settings than the spec has, or its certificates are due for renewal.
+    SETTINGS_DRIFT = "SettingsDrift" on ["DevCluster"],
     /// False while the cluster's upgrade waits for approval. Otherwise, the cluster does not have this condition.
     UPGRADE_APPROVED = "UpgradeApproved" on ["DevCluster"],
     /// The parts of the spec that the schema cannot validate are valid.
@@ -261,7 +263,7 @@ reasons! {
     Initialized => "Nothing to do.",
     /// The API server responds, and the control plane's nodes are Ready.
     ControlPlaneAvailable => "Nothing to do.",
-    /// A control plane machine was created before a change of `files` or the commands.
+    /// A control plane machine was created before a change of the commands.
     ControlPlaneOutdated => "Nothing to do if only workers need the change. Otherwise, with at least three control planes, delete one outdated DevMachine at a time; the operator replaces it.",
     /// A cluster of `spec.network.peers` does not exist, does not name this one, or is on another host.
     PeerUnavailable => "Let both clusters name each other, on one host that has spec.connectsPeers.",
@@ -347,8 +349,8 @@ reasons! {
     UpgradeInProgress => "Wait for the ClusterUpgrade that the message names.",
     /// The cluster runs a newer version than `spec.version`.
     NewerThanSpec => "Set spec.version to the version that the cluster runs.",
-    /// The upgrade to `spec.version` failed.
-    UpgradeFailed => "Correct what the ClusterUpgrade in the message reports, then delete it to retry. Or revert spec.version.",
+    /// The upgrade to the version or the settings of the spec failed.
+    UpgradeFailed => "Correct what the ClusterUpgrade in the message reports, then delete it to retry. Or revert the edit of the spec.",
     /// The user cancelled the upgrade to `spec.version`. The cluster runs the old version.
     UpgradeCancelled => "Revert spec.version to keep the old version. Or delete the ClusterUpgrade that the message names to retry.",
     /// No upgrade path leads to `spec.version`.

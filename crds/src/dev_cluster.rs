@@ -8,22 +8,26 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::api_server::{ApiServer, switches};
 use crate::common::{
-    KubeadmPatch, LocalReference, LocalVolumePolicy, MachineResources, NodeFile, NodeTaint, TimingProfile,
-    lifetime,
+    KubeadmSettings, LocalReference, LocalVolumePolicy, MachineResources, NodeFile, NodeTaint, TimingProfile,
+    duration, lifetime,
 };
 use crate::containerd::Containerd;
+use crate::dev_cluster_rules::{self as rules, HAS_RECORD, NOT_INITIALIZED, same, same_mounts};
 use crate::hibernation::{ClusterPowerState, Hibernation, HibernationStatus};
 use crate::labels::node_labels;
+use crate::settings::ClusterSettings;
 use crate::upgrade_checks::preserve_unknown_fields;
 use crate::{
-    Addon, Approval, ClusterSource, HostAlias, LabelSelector, MachineHealthCheck, Peer, PublishedPort, cidr,
+    Addon, Approval, ClusterSource, HostAlias, LabelSelector, MachineHealthCheck, NodePoolSpec, Peer,
+    PublishedPort, cidr,
 };
 
 /// A Kubernetes cluster whose nodes are virtual machines: its version, host, control plane and network.
 ///
-/// Once the control plane is initialized, its host, machine size, network, CNI plugin, API server and kubeadm
-/// settings are immutable.
+/// Once the control plane is initialized, its host, disks, address ranges and CNI plugin are immutable. A `ClusterUpgrade` applies
+/// changes of its other settings.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[kube(
     group = "seedbed.dev",
@@ -50,14 +54,16 @@ use crate::{
     validation = Rule::new("!self.metadata.name.contains('.')").message("a DevCluster's name has no dots: the names of its machines contain it"),
     validation = Rule::new("!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')").message("spec.controlPlane.recoverFrom must name a control plane machine of this cluster: status.controlPlanes lists them"),
     validation = Rule::new("!has(self.spec.hostRef) || !has(oldSelf.spec.hostRef) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef").message("spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"),
-    validation = Rule::new(format!("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || {}", same_control_plane())).message("of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed once the control plane is initialized: its machines hold the cluster's data"),
+    validation = Rule::new(rules::control_plane()).message("the disks of spec.controlPlane cannot be changed once it is initialized, because they hold the cluster's data; until the operator has written status.appliedSettings, of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed"),
     validation = Rule::new(format!("{} || {NOT_INITIALIZED} || self.spec.network == oldSelf.spec.network", same(&["network.podCIDR", "network.serviceCIDR", "network.nodeCIDR", "network.dnsDomain"]))).message("spec.network cannot be changed once the control plane is initialized, except for peers: nodes, pods and Services have addresses and names from it, and kubeadm cannot move them"),
     validation = Rule::new(same_mounts("self")).message("spec.controlPlane.machine.mounts cannot be changed once the control plane is initialized: add a NodePool with the mount"),
     validation = Rule::new(same_mounts("oldSelf")).message("spec.controlPlane.machine.mounts cannot be removed once the control plane is initialized: its machines hold the cluster's data"),
     validation = Rule::new("has(self.spec.controlPlaneEndpoint) == has(oldSelf.spec.controlPlaneEndpoint) && (!has(self.spec.controlPlaneEndpoint) || self.spec.controlPlaneEndpoint == oldSelf.spec.controlPlaneEndpoint)").message("spec.controlPlaneEndpoint cannot be changed: certificates, kubeconfigs and nodes contain it"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.cni.type == oldSelf.spec.cni.type").message("spec.cni.type cannot be changed once the control plane is initialized"),
-    validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.apiServer) == has(oldSelf.spec.apiServer) && (!has(self.spec.apiServer) || self.spec.apiServer == oldSelf.spec.apiServer)").message("spec.apiServer cannot be changed once the control plane is initialized"),
-    validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.kubeadm) == has(oldSelf.spec.kubeadm) && (!has(self.spec.kubeadm) || self.spec.kubeadm == oldSelf.spec.kubeadm)").message("spec.kubeadm cannot be changed once the control plane is initialized: put changes for workers into their NodePool's spec.kubeadm")
+    validation = Rule::new(format!("{HAS_RECORD} || {NOT_INITIALIZED} || {}", same(&["apiServer"]))).message("spec.apiServer cannot be changed until the operator has written status.appliedSettings: try again in a moment"),
+    validation = Rule::new(rules::after_record("featureGates")).message("spec.featureGates cannot be changed until the operator has written status.appliedSettings: try again in a moment"),
+    validation = Rule::new(rules::after_record("controlPlane.files")).message("spec.controlPlane.files cannot be changed until the operator has written status.appliedSettings: try again in a moment"),
+    validation = Rule::new(rules::kubeadm()).message("patches of InitConfiguration and JoinConfiguration cannot be changed, because kubeadm reads them once: patch KubeletConfiguration, or spec.kubeadm of a NodePool. The rest of spec.kubeadm cannot be changed until the operator has written status.appliedSettings")
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -112,6 +118,10 @@ pub struct DevClusterSpec {
     /// The pod network.
     #[serde(default)]
     pub cni: Cni,
+    /// Feature gates of all components: the control plane, the kubelets and kube-proxy. A change replaces the workers.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "switches")]
+    pub feature_gates: BTreeMap<String, bool>,
     /// Settings of the API server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_server: Option<ApiServer>,
@@ -122,7 +132,7 @@ pub struct DevClusterSpec {
     /// running nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub containerd: Option<Containerd>,
-    /// Files that are written to every node before kubeadm runs. A change replaces the workers.
+    /// Files that are written to every node before kubeadm runs. A change replaces the workers, and updates the control planes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub files: Vec<NodeFile>,
@@ -174,6 +184,13 @@ pub struct DevClusterSpec {
     pub upgrade_history_limit: i32,
 }
 
+impl DevClusterSpec {
+    /// Returns the files of a pool's workers, or else of the control planes. Of two with the same path, the later one counts.
+    pub fn files_of<'a>(&'a self, pool: Option<&'a NodePoolSpec>) -> impl Iterator<Item = &'a NodeFile> {
+        self.files.iter().chain(pool.map_or(&self.control_plane.files, |pool| &pool.files))
+    }
+}
+
 impl DevCluster {
     /// Returns the namespace and the name of each cluster in `spec.network.peers`.
     pub fn peers(&self) -> impl Iterator<Item = (&str, &str)> {
@@ -198,46 +215,6 @@ impl DevCluster {
 
 fn default_upgrade_history_limit() -> i32 {
     5
-}
-
-const NOT_INITIALIZED: &str =
-    "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized";
-
-/// Returns a CEL expression that is true if these optional fields of the spec are unchanged.
-fn same(fields: &[&str]) -> String {
-    let rule = |field: &&str| {
-        let [new, old] = ["self", "oldSelf"].map(|object| format!("{object}.spec.{field}"));
-        format!("has({new}) == has({old}) && (!has({new}) || {new} == {old})")
-    };
-    fields.iter().map(rule).collect::<Vec<_>>().join(" && ")
-}
-
-/// Returns a CEL expression that is true unless the control plane of `object` has mounts, and these change.
-fn same_mounts(object: &str) -> String {
-    let field = "controlPlane.machine.mounts";
-    format!("!has({object}.spec.{field}) || {NOT_INITIALIZED} || {}", same(&[field]))
-}
-
-/// Returns a CEL expression that is true if `spec.controlPlane` is unchanged. It compares each field, because
-/// a different notation of the same size is not a change.
-fn same_control_plane() -> String {
-    let fields =
-        ["nodeLabels", "nodeTaints", "machine.cpus", "machine.memory", "machine.disk", "machine.extraDisks"];
-    let rules = fields.map(|field| {
-        let [new, old] = ["self", "oldSelf"].map(|object| format!("{object}.spec.controlPlane.{field}"));
-        match field {
-            "nodeLabels" | "nodeTaints" => same(&[&format!("controlPlane.{field}")]),
-            "machine.memory" | "machine.disk" => crate::quantity::equal(&new, &old),
-            "machine.extraDisks" => {
-                let same_size = crate::quantity::equal("a.size", "b.size");
-                format!(
-                    "has({new}) == has({old}) && (!has({new}) || size({new}) == size({old}) && {new}.all(a, {old}.exists(b, a.name == b.name && {same_size})))"
-                )
-            }
-            _ => format!("{new} == {old}"),
-        }
-    });
-    rules.join(" && ")
 }
 
 /// The machines of the control plane.
@@ -271,11 +248,15 @@ pub struct ControlPlane {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "node_labels")]
     pub node_labels: BTreeMap<String, String>,
-    /// Taints with which the control plane's nodes register. If unset, kubeadm's taint keeps workloads away.
+    /// Taints of the control plane's nodes. If unset, kubeadm's taint keeps workloads away.
     /// An empty list means no taints.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub node_taints: Option<Vec<NodeTaint>>,
+    /// Files that only the control planes get. A change restarts the components that read them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub files: Vec<NodeFile>,
 }
 
 impl Default for ControlPlane {
@@ -287,6 +268,7 @@ impl Default for ControlPlane {
             machine: MachineResources::default(),
             node_labels: BTreeMap::new(),
             node_taints: None,
+            files: Vec::new(),
         }
     }
 }
@@ -400,32 +382,6 @@ pub enum CniType {
     Calico,
 }
 
-/// Settings of the API server.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct ApiServer {
-    /// Additional host names and IP addresses in the certificate of the API server.
-    #[serde(rename = "extraSANs", default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(schema_with = "cert_sans")]
-    pub extra_sans: Vec<String>,
-}
-
-/// Returns the schema of a certificate's names. kubeadm accepts the same names.
-fn cert_sans(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "array",
-        "maxItems": 32,
-        "items": {
-            "type": "string",
-            "maxLength": 253,
-            "x-kubernetes-validations": [{
-                "rule": "isIP(self) || self.matches('^([*][.])?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')",
-                "message": "must be a DNS name in lower case or an IP address, without a port, such as api.example.com, *.example.com or 192.0.2.7"
-            }]
-        }
-    })
-}
-
 /// Returns the schema of the API server's name or address.
 fn endpoint_host(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
@@ -439,16 +395,6 @@ fn endpoint_host(_: &mut SchemaGenerator) -> Schema {
             "message": "must be an address that other machines can reach, not a loopback, link-local or multicast address"
         }]
     })
-}
-
-/// Changes to kubeadm's configuration.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct KubeadmSettings {
-    /// Patches that are applied in order to the configuration documents that the operator generates.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 32))]
-    pub patches: Vec<KubeadmPatch>,
 }
 
 /// SSH access to the nodes.
@@ -497,6 +443,10 @@ pub struct UpgradePolicy {
     /// If true, each upgrade of the cluster first takes a `ClusterSnapshot`, which stays until you delete it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_snapshot: bool,
+    /// `spec.soak` of the next upgrades that the operator creates. If unset, it is `5m` for a new version, and `1m` for new settings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "duration")]
+    pub soak: Option<kube::core::Duration>,
 }
 
 /// The observed state of a cluster.
@@ -534,6 +484,10 @@ pub struct DevClusterStatus {
     /// When the operator first observed that the control plane is initialized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub initialized_at: Option<Time>,
+    /// The settings that the control plane runs with. They follow the spec when a `ClusterUpgrade` is done.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "preserve_unknown_fields")]
+    pub applied_settings: Option<Box<ClusterSettings>>,
     /// When the cluster was first Ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_at: Option<Time>,
@@ -613,7 +567,7 @@ mod tests {
         let crd = serde_json::to_value(DevCluster::crd()).unwrap();
         let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
         let control_plane = &schema["properties"]["spec"]["properties"]["controlPlane"]["properties"];
-        let rule = same_control_plane() + &same_mounts("self");
+        let rule = rules::control_plane() + &rules::after_record("controlPlane.files") + &same_mounts("self");
         for (prefix, fields) in [("", control_plane), ("machine.", &control_plane["machine"]["properties"])] {
             for field in fields.as_object().unwrap().keys() {
                 // The fields of the machine are compared one by one, and the others can change.

@@ -8,6 +8,7 @@
 #![warn(missing_docs)]
 
 mod addon;
+mod api_server;
 mod cidr;
 mod cluster_restore;
 mod cluster_snapshot;
@@ -16,6 +17,7 @@ mod common;
 pub mod conditions;
 mod containerd;
 mod dev_cluster;
+mod dev_cluster_rules;
 mod dev_machine;
 mod health_check;
 mod hibernation;
@@ -30,9 +32,11 @@ mod open_enum;
 mod patterns;
 mod port;
 pub mod quantity;
+mod settings;
 mod upgrade_checks;
 
 pub use addon::Addon;
+pub use api_server::{AdmissionPlugins, ApiServer, Audit, EncryptionAtRest, OidcIssuer};
 pub use cluster_restore::{ClusterRestore, ClusterRestoreSpec, ClusterRestoreStatus, RestoreStage};
 pub use cluster_snapshot::{
     ClusterSnapshot, ClusterSnapshotSpec, ClusterSnapshotStatus, ClusterSource, MachineSource, PoolSource,
@@ -43,14 +47,14 @@ pub use cluster_upgrade::{
     UpgradeStepState, UpgradeTarget, UpgradeTargetKind, default_soak,
 };
 pub use common::{
-    ExtraDisk, GROUP, KubeadmDocument, KubeadmPatch, KubeadmPatchType, LocalReference, LocalVolumePolicy,
-    MachineResources, MachineSize, NodeFile, NodeTaint, SecretKeyReference, TaintEffect, TimingProfile,
-    VERSION,
+    ExtraDisk, GROUP, KubeadmDocument, KubeadmPatch, KubeadmPatchType, KubeadmSettings, LocalReference,
+    LocalVolumePolicy, MachineResources, MachineSize, NodeFile, NodeTaint, SecretKeyReference, TaintEffect,
+    TimingProfile, VERSION,
 };
 pub use containerd::{Containerd, HttpProxy, RegistryMirror, TrustedCa};
 pub use dev_cluster::{
-    ApiServer, Cni, CniType, ControlPlane, ControlPlaneStatus, DeletionPolicy, DevCluster, DevClusterSpec,
-    DevClusterStatus, KubeadmSettings, Network, NetworkStatus, Ssh, UpgradePolicy,
+    Cni, CniType, ControlPlane, ControlPlaneStatus, DeletionPolicy, DevCluster, DevClusterSpec,
+    DevClusterStatus, Network, NetworkStatus, Ssh, UpgradePolicy,
 };
 pub use dev_machine::{
     BootstrapPhase, BootstrapStatus, DesiredPowerState, DevMachine, DevMachineSpec, DevMachineStatus,
@@ -81,6 +85,7 @@ pub use node_pool::{IntOrPercent, NodePool, NodePoolSpec, NodePoolStatus, Rollou
 pub use open_enum::UnknownValue;
 pub use port::PublishedPort;
 pub use quantity::Quantity;
+pub use settings::{ClusterSettings, SettingsChange};
 pub use upgrade_checks::{
     CheckJobStatus, HttpGetCheck, HttpScheme, JobCheck, JobTemplate, JobTemplateMetadata, PodRestarts,
     RequestCounts, ServiceTarget, SoakBaseline, UpgradeCheck,
@@ -114,7 +119,7 @@ pub fn documented_crds() -> Vec<CustomResourceDefinition> {
 
 /// Lists whose entries have a key, with its fields. Server-side apply merges the lists by these keys, and the
 /// API server rejects duplicates, of which only one would have an effect.
-const KEYED_LISTS: [(&str, &[&str]); 11] = [
+const KEYED_LISTS: [(&str, &[&str]); 12] = [
     ("checks", &["name"]),
     ("conditions", &["type"]),
     ("controlPlanes", &["name"]),
@@ -123,6 +128,7 @@ const KEYED_LISTS: [(&str, &[&str]); 11] = [
     ("findings", &["check", "object"]),
     ("mounts", &["nodePath"]),
     ("nodeTaints", &["key", "effect"]),
+    ("oidc", &["issuerURL"]),
     ("registryMirrors", &["registry"]),
     ("steps", &["id"]),
     ("trustedCAs", &["name"]),

@@ -8,8 +8,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster_snapshot::PoolSource;
-use crate::common::{LocalReference, LocalVolumePolicy, MachineResources, NodeFile, NodeTaint};
-use crate::dev_cluster::KubeadmSettings;
+use crate::common::{
+    KubeadmSettings, LocalReference, LocalVolumePolicy, MachineResources, NodeFile, NodeTaint,
+};
 use crate::labels::node_labels;
 
 /// A group of identical workers of one `DevCluster`.

@@ -233,6 +233,10 @@ spec:
                   If true, the upgrade is only planned and checked. Neither the cluster nor its
                   host changes.
                 type: boolean
+              edit:
+                description: "For a dry run: a JSON merge patch of the spec of the `DevCluster`. The plan then shows what that edit restarts or replaces."
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               keepSnapshot:
                 description: |-
                   If true, the upgrade first takes a `ClusterSnapshot`, to which a `ClusterRestore` can return even after `Commit`. The
@@ -248,6 +252,11 @@ spec:
                 - Stall
                 - RestoreSnapshot
                 type: string
+              renewCertificates:
+                description: >-
+                  If true when the upgrade starts, it renews the certificates of the control
+                  plane, and applies no changed settings.
+                type: boolean
               skipPreflight:
                 description: |-
                   Preflight checks whose findings do not stop the upgrade. `status.findings` still lists them, marked as
@@ -265,6 +274,7 @@ spec:
                   - NodesReady
                   - NodePressure
                   - ControlPlanePods
+                  - Manifests
                   - Etcd
                   - Certificates
                   - GuestResources
@@ -294,7 +304,7 @@ spec:
               version:
                 description: |-
                   The Kubernetes version to upgrade to: a newer patch of the cluster's minor version, or any patch of
-                  the next minor version.
+                  the next minor version. With the version that the cluster runs, the upgrade only applies the changed settings of its spec.
                 maxLength: 20
                 type: string
                 x-kubernetes-validations:
@@ -305,6 +315,8 @@ spec:
             - version
             type: object
             x-kubernetes-validations:
+            - message: "spec.edit needs dryRun: to apply it, edit the DevCluster"
+              rule: "!has(self.edit) || self.dryRun"
             - message: "spec.cancel has nothing to cancel with dryRun: delete the ClusterUpgrade"
               rule: "!self.dryRun || !self.cancel"
             - message: "VersionPath, Skew and Release cannot be skipped: no upgrade can be carried out against them"
@@ -383,7 +395,7 @@ spec:
                   description: A finding of the preflight checks.
                   properties:
                     check:
-                      description: "The check that reported the finding. Known values: VersionPath, Skew, Release, ClusterReady, AddonsReady, Paused, OtherOperation, NodesReady, NodePressure, ControlPlanePods, Etcd, Certificates, GuestResources, RemovedAPIs, AlphaGates, CoreDNS, Webhooks, DisruptionBudgets, HostCapacity, Checks."
+                      description: "The check that reported the finding. Known values: VersionPath, Skew, Release, ClusterReady, AddonsReady, Paused, OtherOperation, NodesReady, NodePressure, ControlPlanePods, Manifests, Etcd, Certificates, GuestResources, RemovedAPIs, AlphaGates, CoreDNS, Webhooks, DisruptionBudgets, HostCapacity, Checks."
                       maxLength: 63
                       type: string
                     message:
@@ -471,6 +483,12 @@ spec:
                   upgrade has not started, or if it is completely rolled back.
                 nullable: true
                 type: string
+              settings:
+                description: >-
+                  The old and the new settings of the control plane, if the upgrade has started
+                  and changes them.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               step:
                 description: |-
                   The number of completed steps and of all steps, such as `4/12`. During a rollback, the first number
@@ -520,7 +538,7 @@ spec:
                       description: A description of what the step does.
                       type: string
                     phase:
-                      description: "The phase that the step belongs to. Known values: Preflight, Snapshot, Preload, ControlPlane, Soak, Commit, Etcd, Nodes, Addons, Verify."
+                      description: "The phase that the step belongs to. Known values: Preflight, Resize, Snapshot, Preload, ControlPlane, Soak, Commit, Etcd, Nodes, Addons, Encryption, Verify."
                       maxLength: 63
                       type: string
                     soakBaseline:

@@ -66,8 +66,8 @@ spec:
             description: |-
               A Kubernetes cluster whose nodes are virtual machines: its version, host, control plane and network.
 
-              Once the control plane is initialized, its host, machine size, network, CNI plugin, API server and kubeadm
-              settings are immutable.
+              Once the control plane is initialized, its host, disks, address ranges and CNI plugin are immutable. A `ClusterUpgrade` applies
+              changes of its other settings.
             properties:
               addons:
                 description: |-
@@ -99,7 +99,7 @@ spec:
                     name:
                       description: |-
                         The name of the Helm release. Without `chart` and `manifest`, it selects one of the charts that Seedbed provides:
-                        `cert-manager` for certificates, which needs the internet,
+                        `cert-manager` for certificates and `longhorn` for replicated volumes, which both need the internet,
                         `kube-network-policies` to enforce NetworkPolicies with `cni.type: Bridge`, `local-path-provisioner` for volumes on
                         the nodes' disks, `metallb` for Services of type `LoadBalancer`, `metrics-server` for `kubectl top` and autoscalers, or
                         `traefik` for Ingresses and Gateway routes, which needs a provider of load balancers.
@@ -144,10 +144,11 @@ spec:
                   x-kubernetes-validations:
                   - message: >-
                       name must be cert-manager, kube-network-policies, local-path-provisioner,
-                      metallb, metrics-server or traefik; for another add-on, set chart or manifest
+                      longhorn, metallb, metrics-server or traefik; for another add-on, set chart or manifest
                     rule: >-
-                      has(self.chart) || has(self.manifest) || self.name in ['cert-manager',
-                      'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']
+                      self.name == 'longhorn' || has(self.chart) || has(self.manifest) || self.name
+                      in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb',
+                      'metrics-server', 'traefik']
                   - message: "version needs chart: the charts that have only a name have one version"
                     rule: "!has(self.version) || has(self.chart)"
                   - message: "version needs a chart with an oci:// URL: any other URL names one version of a chart"
@@ -163,6 +164,53 @@ spec:
                 description: Settings of the API server.
                 nullable: true
                 properties:
+                  admissionPlugins:
+                    description: >-
+                      Admission plugins that are turned on or off. `NodeRestriction` and the API
+                      server's defaults are on.
+                    nullable: true
+                    properties:
+                      disable:
+                        description: The plugins to turn off.
+                        items:
+                          maxLength: 100
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                      enable:
+                        description: The plugins to turn on, such as `AlwaysPullImages`.
+                        items:
+                          maxLength: 100
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                    type: object
+                  audit:
+                    description: Turns the audit log on. `kubectl seedbed cluster audit-log` prints it.
+                    nullable: true
+                    properties:
+                      policy:
+                        description: |-
+                          A `Policy` of `audit.k8s.io/v1`, which needs only its `rules`. If unset, the log has the metadata of all requests, except for
+                          probes and leases.
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                  encryptionAtRest:
+                    description: >-
+                      Encrypts all Secrets in etcd, with a key that the operator creates. If you
+                      remove the field, they are decrypted.
+                    nullable: true
+                    properties:
+                      keyGeneration:
+                        default: 1
+                        description: "Raise it to rotate the key: the operator adds a new one, encrypts all Secrets again, and removes the old one. Defaults to 1."
+                        maximum: 2000000000.0
+                        minimum: 1.0
+                        type: integer
+                    type: object
                   extraSANs:
                     description: Additional host names and IP addresses in the certificate of the API server.
                     items:
@@ -177,6 +225,73 @@ spec:
                           self.matches('^([*][.])?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$')
                     maxItems: 32
                     type: array
+                  oidc:
+                    description: Issuers of `OpenID` Connect whose tokens the API server accepts.
+                    items:
+                      description: An issuer of ID tokens.
+                      properties:
+                        audiences:
+                          description: The client IDs, of which the claim `aud` needs one.
+                          items:
+                            maxLength: 256
+                            minLength: 1
+                            type: string
+                          maxItems: 16
+                          minItems: 1
+                          type: array
+                        certificateAuthority:
+                          description: >-
+                            The authority of the issuer's certificate, in PEM format. If unset, those of
+                            the node count.
+                          maxLength: 16384
+                          nullable: true
+                          type: string
+                        groupsClaim:
+                          description: The claim with the user's groups. If unset, it is `groups`.
+                          maxLength: 256
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        groupsPrefix:
+                          description: The text before the name of each group. If unset, it is `oidc:`.
+                          maxLength: 256
+                          nullable: true
+                          type: string
+                        issuerURL:
+                          description: The URL in the claim `iss`.
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a URL that starts with https://, such as https://login.example.com
+                            rule: self.startsWith('https://')
+                        usernameClaim:
+                          description: The claim with the name of the user. If unset, it is `sub`.
+                          maxLength: 256
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        usernamePrefix:
+                          description: >-
+                            The text before that name. If unset, it is the issuer's URL and `#`, or nothing
+                            for the claim `email`.
+                          maxLength: 256
+                          nullable: true
+                          type: string
+                      required:
+                      - audiences
+                      - issuerURL
+                      type: object
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - issuerURL
+                    x-kubernetes-list-type: map
+                  runtimeConfig:
+                    additionalProperties:
+                      type: boolean
+                    description: "API versions that are turned on or off, such as `storage.k8s.io/v1beta1: true`."
+                    maxProperties: 256
+                    type: object
                 type: object
               cni:
                 default:
@@ -348,6 +463,67 @@ spec:
                   replicas: 1
                 description: The machines of the control plane.
                 properties:
+                  files:
+                    description: >-
+                      Files that only the control planes get. A change restarts the components that
+                      read them.
+                    items:
+                      description: A file that is written to a node before kubeadm runs.
+                      properties:
+                        content:
+                          description: The text of the file.
+                          maxLength: 65536
+                          nullable: true
+                          type: string
+                        contentFrom:
+                          description: |-
+                            The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot be a key or
+                            a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
+                          nullable: true
+                          properties:
+                            key:
+                              description: The key in the Secret's data.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            name:
+                              description: The name of the Secret.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - key
+                          - name
+                          type: object
+                        path:
+                          description: The absolute path on the node.
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be an absolute path without empty parts, . and .., such as
+                              /etc/example/a.conf
+                            rule: self.matches(r'^(/([^/.\x00][^/\x00]*|\.[^/.\x00][^/\x00]*|\.\.[^/\x00]+))+$')
+                          - message: "belongs to Seedbed, kubeadm or the system, which would replace the file: choose another path"
+                            rule: "!self.matches('^(/dev|/proc|/sys|(/var)?/run/seedbed|/etc/seedbed|/var/lib/(containerd|etcd|seedbed))/|^/etc/kubernetes/(((super-)?admin|(bootstrap-)?kubelet|controller-manager|scheduler)[.]conf|manifests/(etcd|kube-(apiserver|controller-manager|scheduler))[.]yaml)$|^/etc/kubernetes/pki/(((front-proxy-|etcd/)?ca|apiserver(-etcd-client|-kubelet-client)?|front-proxy-client|etcd/(server|peer|healthcheck-client))[.](crt|key)|sa[.](key|pub))$|^/etc/keepalived/(keepalived[.]conf|check-api-server)$|^/var/lib/kubelet/(pki/|(instance-)?config[.]yaml$|kubeadm-flags[.]env$)|/([0-9]+-)?seedbed[^/]*$')"
+                        permissions:
+                          description: The permissions in octal notation. Defaults to `0644`.
+                          maxLength: 4
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be three octal digits in quotes, such as "0644"
+                            rule: self.matches(r'^0?[0-7]{3}$')
+                      required:
+                      - path
+                      type: object
+                      x-kubernetes-validations:
+                      - message: a file has either content or contentFrom
+                        rule: has(self.content) != has(self.contentFrom)
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - path
+                    x-kubernetes-list-type: map
                   localVolumePolicy:
                     default: Protect
                     description: |-
@@ -435,6 +611,52 @@ spec:
                             3221225472
                           rule: >-
                             string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
+                      mounts:
+                        description: >-
+                          Directories of the host that the node sees. Snapshots do not contain their
+                          files.
+                        items:
+                          description: A directory of the host that a node sees.
+                          properties:
+                            hostPath:
+                              description: >-
+                                The directory on the host. It has to be in `allowedMountPaths` of the
+                                `HypervisorHost`, or below one of them.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: >-
+                                  must be an absolute path without empty parts, . and .., such as
+                                  /etc/example/a.conf
+                                rule: >-
+                                  self.matches(r'^(/([^/.\x00-\x1f][^/\x00-\x1f]*|\.[^/.\x00-\x1f][^/\x00-\x1f]*|\.\.[^/\x00-\x1f]+))+$')
+                            nodePath:
+                              description: The directory on the node, which pods mount as a `hostPath` volume.
+                              maxLength: 1024
+                              type: string
+                              x-kubernetes-validations:
+                              - message: >-
+                                  must be an absolute path without empty parts, . and .., such as
+                                  /etc/example/a.conf
+                                rule: >-
+                                  self.matches(r'^(/([^/.\x00-\x1f][^/\x00-\x1f]*|\.[^/.\x00-\x1f][^/\x00-\x1f]*|\.\.[^/\x00-\x1f]+))+$')
+                              - message: "belongs to the node, which needs or cleans it: choose another directory, such as /src"
+                                rule: "!self.matches('^/(etc(/kubernetes)?|opt|usr(/local)?|var(/lib|/log)?)$|^/(dev|proc|sys|(var/)?run|(usr/(local/)?)?(s?bin|lib|lib64)|opt/cni|(var/)?tmp|etc/(seedbed|systemd|kubernetes/(pki|manifests|tmp))|var/lib/(containerd|etcd|kubelet|seedbed))(/|$)')"
+                            readOnly:
+                              description: If true, pods cannot change the directory.
+                              type: boolean
+                          required:
+                          - hostPath
+                          - nodePath
+                          type: object
+                          x-kubernetes-validations:
+                          - message: "a mount below /etc needs readOnly: true, because Seedbed and kubeadm change and delete files there"
+                            rule: has(self.readOnly) && self.readOnly || !self.nodePath.startsWith('/etc/')
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - nodePath
+                        x-kubernetes-list-type: map
                     type: object
                   nodeLabels:
                     additionalProperties:
@@ -463,7 +685,7 @@ spec:
                         'kubernetes.io/os']))
                   nodeTaints:
                     description: |-
-                      Taints with which the control plane's nodes register. If unset, kubeadm's taint keeps workloads away.
+                      Taints of the control plane's nodes. If unset, kubeadm's taint keeps workloads away.
                       An empty list means no taints.
                     items:
                       description: A taint with which a node registers.
@@ -566,10 +788,16 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a duration of at least a minute, such as 30m, 8h or 168h
                   rule: self.matches('^([0-9]{1,6}[smh]){1,3}$') && duration(self) >= duration('1m')
+              featureGates:
+                additionalProperties:
+                  type: boolean
+                description: "Feature gates of all components: the control plane, the kubelets and kube-proxy. A change replaces the workers."
+                maxProperties: 256
+                type: object
               files:
                 description: >-
                   Files that are written to every node before kubeadm runs. A change replaces the
-                  workers.
+                  workers, and updates the control planes.
                 items:
                   description: A file that is written to a node before kubeadm runs.
                   properties:
@@ -669,6 +897,38 @@ spec:
                 required:
                 - schedules
                 type: object
+              hostAliases:
+                description: >-
+                  Names that nodes and pods resolve, besides `host.seedbed.internal`. Changes
+                  apply to the running cluster.
+                items:
+                  description: Names of one address.
+                  properties:
+                    hostnames:
+                      description: The names, such as `db.example.com`.
+                      items:
+                        maxLength: 253
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be a DNS name in lower case without a final dot, such as cluster.local
+                          rule: >-
+                            self.matches(r'^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$')
+                      maxItems: 16
+                      minItems: 1
+                      type: array
+                    ip:
+                      description: The IPv4 address. If unset, it is that of `host.seedbed.internal`.
+                      maxLength: 45
+                      nullable: true
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be an IPv4 address, such as 192.0.2.7
+                        rule: isIP(self) && ip(self).family() == 4
+                  required:
+                  - hostnames
+                  type: object
+                maxItems: 64
+                type: array
               hostRef:
                 description: >-
                   The `HypervisorHost` on which the machines run. If unset, the operator chooses
@@ -835,6 +1095,29 @@ spec:
                         cidr(self).masked()
                     - message: "must not overlap 0.0.0.0/8, 127.0.0.1/32, 169.254.0.0/16, 224.0.0.0/3: these ranges are reserved"
                       rule: "!isCIDR(self) || !cidr(self).containsCIDR('0.0.0.0/8') && !cidr('0.0.0.0/8').containsCIDR(self) && !cidr(self).containsCIDR('127.0.0.1/32') && !cidr('127.0.0.1/32').containsCIDR(self) && !cidr(self).containsCIDR('169.254.0.0/16') && !cidr('169.254.0.0/16').containsCIDR(self) && !cidr(self).containsCIDR('224.0.0.0/3') && !cidr('224.0.0.0/3').containsCIDR(self)"
+                  peers:
+                    description: |-
+                      Other clusters on the same host. Two that name each other reach each other's API server, nodes and load balancers, and
+                      their pods if the pod CIDRs do not overlap. Changes apply to the running clusters.
+                    items:
+                      description: Another `DevCluster` on the same host.
+                      properties:
+                        name:
+                          description: The name of the cluster.
+                          maxLength: 40
+                          minLength: 1
+                          type: string
+                        namespace:
+                          description: Its namespace. If unset, it is that of this cluster.
+                          maxLength: 63
+                          minLength: 1
+                          nullable: true
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    maxItems: 64
+                    type: array
                   podCIDR:
                     default: 10.244.0.0/16
                     description: >-
@@ -1038,6 +1321,15 @@ spec:
                       If true, each upgrade of the cluster first takes a `ClusterSnapshot`, which
                       stays until you delete it.
                     type: boolean
+                  soak:
+                    description: "`spec.soak` of the next upgrades that the operator creates. If unset, it is `5m` for a new version, and `1m` for new settings."
+                    maxLength: 32
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be a duration such as 90s, 1h30m or 500ms
+                      rule: >-
+                        self.matches('^([0-9.]+(ns|us|µs|ms|s|m|h))+$') && duration(self) >=
+                        duration('0s')
                 type: object
                 x-kubernetes-validations:
                 - message: "upgrade.approvedVersion has no effect unless upgrade.approval is Manual: set it to Manual, or remove upgrade.approvedVersion"
@@ -1079,6 +1371,12 @@ spec:
             description: The observed state of a cluster.
             nullable: true
             properties:
+              appliedSettings:
+                description: >-
+                  The settings that the control plane runs with. They follow the spec when a
+                  `ClusterUpgrade` is done.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               conditions:
                 description: The conditions of the cluster. `Ready` summarizes them.
                 items:
@@ -1297,10 +1595,31 @@ spec:
           rule: "!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')"
         - message: "spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"
           rule: "!has(self.spec.hostRef) || !has(oldSelf.spec.hostRef) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef"
-        - message: "of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed once the control plane is initialized: its machines hold the cluster's data"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.controlPlane.nodeLabels) == has(oldSelf.spec.controlPlane.nodeLabels) && (!has(self.spec.controlPlane.nodeLabels) || self.spec.controlPlane.nodeLabels == oldSelf.spec.controlPlane.nodeLabels) && has(self.spec.controlPlane.nodeTaints) == has(oldSelf.spec.controlPlane.nodeTaints) && (!has(self.spec.controlPlane.nodeTaints) || self.spec.controlPlane.nodeTaints == oldSelf.spec.controlPlane.nodeTaints) && self.spec.controlPlane.machine.cpus == oldSelf.spec.controlPlane.machine.cpus && string(self.spec.controlPlane.machine.memory).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.memory)) == quantity(string(oldSelf.spec.controlPlane.machine.memory)) && string(self.spec.controlPlane.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.disk)) == quantity(string(oldSelf.spec.controlPlane.machine.disk)) && has(self.spec.controlPlane.machine.extraDisks) == has(oldSelf.spec.controlPlane.machine.extraDisks) && (!has(self.spec.controlPlane.machine.extraDisks) || size(self.spec.controlPlane.machine.extraDisks) == size(oldSelf.spec.controlPlane.machine.extraDisks) && self.spec.controlPlane.machine.extraDisks.all(a, oldSelf.spec.controlPlane.machine.extraDisks.exists(b, a.name == b.name && string(a.size).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(a.size)) == quantity(string(b.size)))))"
-        - message: spec.network cannot be changed once the control plane is initialized
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.network == oldSelf.spec.network"
+        - message: >-
+            the disks of spec.controlPlane cannot be changed once it is initialized,
+            because they hold the cluster's data; until the operator has written
+            status.appliedSettings, of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can
+            be changed
+          rule: >-
+            has(oldSelf.status) && has(oldSelf.status.appliedSettings) &&
+            string(self.spec.controlPlane.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.disk)) == quantity(string(oldSelf.spec.controlPlane.machine.disk)) && has(self.spec.controlPlane.machine.extraDisks) == has(oldSelf.spec.controlPlane.machine.extraDisks) && (!has(self.spec.controlPlane.machine.extraDisks) || size(self.spec.controlPlane.machine.extraDisks) == size(oldSelf.spec.controlPlane.machine.extraDisks) && self.spec.controlPlane.machine.extraDisks.all(a, oldSelf.spec.controlPlane.machine.extraDisks.exists(b, a.name == b.name && string(a.size).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(a.size)) == quantity(string(b.size))))) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.controlPlane.nodeLabels) == has(oldSelf.spec.controlPlane.nodeLabels) && (!has(self.spec.controlPlane.nodeLabels) || self.spec.controlPlane.nodeLabels == oldSelf.spec.controlPlane.nodeLabels) && has(self.spec.controlPlane.nodeTaints) == has(oldSelf.spec.controlPlane.nodeTaints) && (!has(self.spec.controlPlane.nodeTaints) || self.spec.controlPlane.nodeTaints == oldSelf.spec.controlPlane.nodeTaints) && self.spec.controlPlane.machine.cpus == oldSelf.spec.controlPlane.machine.cpus && string(self.spec.controlPlane.machine.memory).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.memory)) == quantity(string(oldSelf.spec.controlPlane.machine.memory)) && string(self.spec.controlPlane.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.disk)) == quantity(string(oldSelf.spec.controlPlane.machine.disk)) && has(self.spec.controlPlane.machine.extraDisks) == has(oldSelf.spec.controlPlane.machine.extraDisks) && (!has(self.spec.controlPlane.machine.extraDisks) || size(self.spec.controlPlane.machine.extraDisks) == size(oldSelf.spec.controlPlane.machine.extraDisks) && self.spec.controlPlane.machine.extraDisks.all(a, oldSelf.spec.controlPlane.machine.extraDisks.exists(b, a.name == b.name && string(a.size).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(a.size)) == quantity(string(b.size)))))
+        - message: "spec.network cannot be changed once the control plane is initialized, except for peers: nodes, pods and Services have addresses and names from it, and kubeadm cannot move them"
+          rule: >-
+            has(self.spec.network.podCIDR) == has(oldSelf.spec.network.podCIDR) &&
+            (!has(self.spec.network.podCIDR) || self.spec.network.podCIDR ==
+            oldSelf.spec.network.podCIDR) && has(self.spec.network.serviceCIDR) ==
+            has(oldSelf.spec.network.serviceCIDR) && (!has(self.spec.network.serviceCIDR) || self.spec.network.serviceCIDR ==
+            oldSelf.spec.network.serviceCIDR) && has(self.spec.network.nodeCIDR) ==
+            has(oldSelf.spec.network.nodeCIDR) && (!has(self.spec.network.nodeCIDR) ||
+            self.spec.network.nodeCIDR == oldSelf.spec.network.nodeCIDR) && has(self.spec.network.dnsDomain)
+            == has(oldSelf.spec.network.dnsDomain) && (!has(self.spec.network.dnsDomain) ||
+            self.spec.network.dnsDomain == oldSelf.spec.network.dnsDomain) ||
+            !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized ||
+            self.spec.network == oldSelf.spec.network
+        - message: "spec.controlPlane.machine.mounts cannot be changed once the control plane is initialized: add a NodePool with the mount"
+          rule: "!has(self.spec.controlPlane.machine.mounts) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.controlPlane.machine.mounts) == has(oldSelf.spec.controlPlane.machine.mounts) && (!has(self.spec.controlPlane.machine.mounts) || self.spec.controlPlane.machine.mounts == oldSelf.spec.controlPlane.machine.mounts)"
+        - message: "spec.controlPlane.machine.mounts cannot be removed once the control plane is initialized: its machines hold the cluster's data"
+          rule: "!has(oldSelf.spec.controlPlane.machine.mounts) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.controlPlane.machine.mounts) == has(oldSelf.spec.controlPlane.machine.mounts) && (!has(self.spec.controlPlane.machine.mounts) || self.spec.controlPlane.machine.mounts == oldSelf.spec.controlPlane.machine.mounts)"
         - message: "spec.controlPlaneEndpoint cannot be changed: certificates, kubeconfigs and nodes contain it"
           rule: >-
             has(self.spec.controlPlaneEndpoint) == has(oldSelf.spec.controlPlaneEndpoint)
@@ -1308,10 +1627,18 @@ spec:
             oldSelf.spec.controlPlaneEndpoint)
         - message: spec.cni.type cannot be changed once the control plane is initialized
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.cni.type == oldSelf.spec.cni.type"
-        - message: spec.apiServer cannot be changed once the control plane is initialized
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.apiServer) == has(oldSelf.spec.apiServer) && (!has(self.spec.apiServer) || self.spec.apiServer == oldSelf.spec.apiServer)"
-        - message: "spec.kubeadm cannot be changed once the control plane is initialized: put changes for workers into their NodePool's spec.kubeadm"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.kubeadm) == has(oldSelf.spec.kubeadm) && (!has(self.spec.kubeadm) || self.spec.kubeadm == oldSelf.spec.kubeadm)"
+        - message: "spec.apiServer cannot be changed until the operator has written status.appliedSettings: try again in a moment"
+          rule: >-
+            has(oldSelf.status) && has(oldSelf.status.appliedSettings) ||
+            !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized ||
+            has(self.spec.apiServer) == has(oldSelf.spec.apiServer) && (!has(self.spec.apiServer) ||
+            self.spec.apiServer == oldSelf.spec.apiServer)
+        - message: "spec.featureGates cannot be changed until the operator has written status.appliedSettings: try again in a moment"
+          rule: "!has(self.spec.featureGates) || has(oldSelf.status) && has(oldSelf.status.appliedSettings) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.featureGates) == has(oldSelf.spec.featureGates) && (!has(self.spec.featureGates) || self.spec.featureGates == oldSelf.spec.featureGates)"
+        - message: "spec.controlPlane.files cannot be changed until the operator has written status.appliedSettings: try again in a moment"
+          rule: "!has(self.spec.controlPlane.files) || has(oldSelf.status) && has(oldSelf.status.appliedSettings) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.controlPlane.files) == has(oldSelf.spec.controlPlane.files) && (!has(self.spec.controlPlane.files) || self.spec.controlPlane.files == oldSelf.spec.controlPlane.files)"
+        - message: "patches of InitConfiguration and JoinConfiguration cannot be changed, because kubeadm reads them once: patch KubeletConfiguration, or spec.kubeadm of a NodePool. The rest of spec.kubeadm cannot be changed until the operator has written status.appliedSettings"
+          rule: "has(oldSelf.status) && has(oldSelf.status.appliedSettings) && (has(self.spec.kubeadm) && has(self.spec.kubeadm.patches) ? self.spec.kubeadm.patches.filter(p, p.target in ['InitConfiguration', 'JoinConfiguration']) : []) == (has(oldSelf.spec.kubeadm) && has(oldSelf.spec.kubeadm.patches) ? oldSelf.spec.kubeadm.patches.filter(p, p.target in ['InitConfiguration', 'JoinConfiguration']) : []) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || has(self.spec.kubeadm) == has(oldSelf.spec.kubeadm) && (!has(self.spec.kubeadm) || self.spec.kubeadm == oldSelf.spec.kubeadm)"
     served: true
     storage: true
     subresources:

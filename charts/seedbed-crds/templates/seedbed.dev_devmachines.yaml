@@ -183,6 +183,52 @@ spec:
                         3221225472
                       rule: >-
                         string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
+                  mounts:
+                    description: >-
+                      Directories of the host that the node sees. Snapshots do not contain their
+                      files.
+                    items:
+                      description: A directory of the host that a node sees.
+                      properties:
+                        hostPath:
+                          description: >-
+                            The directory on the host. It has to be in `allowedMountPaths` of the
+                            `HypervisorHost`, or below one of them.
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be an absolute path without empty parts, . and .., such as
+                              /etc/example/a.conf
+                            rule: >-
+                              self.matches(r'^(/([^/.\x00-\x1f][^/\x00-\x1f]*|\.[^/.\x00-\x1f][^/\x00-\x1f]*|\.\.[^/\x00-\x1f]+))+$')
+                        nodePath:
+                          description: The directory on the node, which pods mount as a `hostPath` volume.
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be an absolute path without empty parts, . and .., such as
+                              /etc/example/a.conf
+                            rule: >-
+                              self.matches(r'^(/([^/.\x00-\x1f][^/\x00-\x1f]*|\.[^/.\x00-\x1f][^/\x00-\x1f]*|\.\.[^/\x00-\x1f]+))+$')
+                          - message: "belongs to the node, which needs or cleans it: choose another directory, such as /src"
+                            rule: "!self.matches('^/(etc(/kubernetes)?|opt|usr(/local)?|var(/lib|/log)?)$|^/(dev|proc|sys|(var/)?run|(usr/(local/)?)?(s?bin|lib|lib64)|opt/cni|(var/)?tmp|etc/(seedbed|systemd|kubernetes/(pki|manifests|tmp))|var/lib/(containerd|etcd|kubelet|seedbed))(/|$)')"
+                        readOnly:
+                          description: If true, pods cannot change the directory.
+                          type: boolean
+                      required:
+                      - hostPath
+                      - nodePath
+                      type: object
+                      x-kubernetes-validations:
+                      - message: "a mount below /etc needs readOnly: true, because Seedbed and kubeadm change and delete files there"
+                        rule: has(self.readOnly) && self.readOnly || !self.nodePath.startsWith('/etc/')
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - nodePath
+                    x-kubernetes-list-type: map
                 type: object
               network:
                 default: Connected

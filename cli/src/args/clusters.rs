@@ -45,6 +45,15 @@ pub(crate) enum ClusterCommand {
         #[arg(value_name = "CLUSTER")]
         name: String,
     },
+    /// Print the audit log of a cluster with `spec.apiServer.audit`: one event in JSON on each line, from all control planes.
+    AuditLog {
+        /// Name of the `DevCluster`.
+        #[arg(value_name = "CLUSTER")]
+        name: String,
+        /// The number of events.
+        #[arg(long, default_value_t = 200, value_name = "COUNT")]
+        tail: usize,
+    },
     /// Publish `spec.ports` of a cluster on this computer until you interrupt the command. An instance does not need it.
     Forward {
         /// Name of the `DevCluster`.
@@ -160,6 +169,9 @@ pub(crate) enum UpgradeCommand {
     Plan {
         #[command(flatten)]
         upgrade: UpgradeArgs,
+        /// Plan this edit of the `DevCluster`, a merge patch in YAML or JSON, such as 'spec: {apiServer: {audit: {}}}'.
+        #[arg(long, short, conflicts_with = "version", value_parser = parse_patch)]
+        patch: Option<Value>,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -246,4 +258,13 @@ pub(crate) struct NodeArgs {
     /// Name of the `DevMachine`. Except in a clone, it is also the name of the node.
     #[arg(value_name = "NODE")]
     pub(crate) name: String,
+}
+
+fn parse_patch(text: &str) -> Result<Value, String> {
+    let patch: Value = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+    if patch["spec"].is_object() {
+        Ok(patch)
+    } else {
+        Err("expected an object with the field spec".to_owned())
+    }
 }

@@ -7,7 +7,7 @@ use kube::{
     api::{DeleteParams, Patch, PatchParams, PostParams},
 };
 use seedbed_crds::{
-    ClusterUpgrade, DevCluster, UpgradeStepState,
+    ClusterUpgrade, DevCluster, UpgradePhase, UpgradeStepState,
     conditions::{Reason, condition},
 };
 use seedbed_planner::upgrade::Version;
@@ -35,7 +35,9 @@ pub(super) async fn upgrade(
 ) -> Result<(), Error> {
     let seed = &seed.in_own_namespace();
     match command {
-        UpgradeCommand::Plan { upgrade, output } => plan(seed, upgrade, *output, console).await,
+        UpgradeCommand::Plan { upgrade, patch, output } => {
+            plan(seed, upgrade, patch.as_ref(), *output, console).await
+        }
         UpgradeCommand::Start { upgrade, soak } => start(seed, upgrade, *soak, console).await,
         UpgradeCommand::Cancel(args) => cancel(seed, args, console).await,
     }
@@ -106,13 +108,28 @@ fn has_reason(state: &State, type_: &str, reasons: &[Reason]) -> bool {
 async fn plan(
     seed: &SeedCluster,
     args: &UpgradeArgs,
+    patch: Option<&Value>,
     output: OutputArgs,
     console: &Console,
 ) -> Result<(), Error> {
-    let (cluster, version) = target(seed, args, &console.on_standard_error()).await?;
+    let (cluster, version) = if let Some(patch) = patch {
+        // The API server finds misspelled and immutable fields.
+        let (api, params) = (seed.api::<DevCluster>(), PatchParams::default().dry_run().validation_strict());
+        let edited = api
+            .patch(&args.name, &params, &Patch::Merge(patch))
+            .await
+            .map_err(seed.failed("check the edit"))?;
+        let version = edited.spec.version.clone();
+        (edited, version)
+    } else {
+        target(seed, args, &console.on_standard_error())
+            .await
+            .map(|(cluster, version)| (cluster, version.to_string()))?
+    };
+    let edit = patch.map_or(json!({}), |patch| patch["spec"].clone());
     let object = json!({
         "metadata": {"generateName": format!("{}-plan-", args.name)},
-        "spec": {"clusterRef": {"name": args.name}, "version": version.to_string(), "dryRun": true},
+        "spec": {"clusterRef": {"name": args.name}, "version": version, "dryRun": true, "edit": edit},
     });
     let (api, object) = (
         seed.api::<ClusterUpgrade>(),
@@ -143,6 +160,7 @@ async fn plan(
     let plan = plan?;
     match output.format {
         Some(format) => console.print_objects(format, &[&plan])?,
+        None if patch.is_some() => console.print(&format!("{}{}", actions(&plan), findings(&plan))),
         None => console.print(&format!("{}{}", steps(&plan), findings(&plan))),
     }
     let state = plan.state();
@@ -178,6 +196,13 @@ fn steps(upgrade: &ClusterUpgrade) -> String {
         ]
     });
     table([headings(&["STEP", "OF", "TO", "ROLLBACK"])].into_iter().chain(rows))
+}
+
+/// Returns what each step does, without those that are the same for every edit.
+fn actions(upgrade: &ClusterUpgrade) -> String {
+    let steps = upgrade.status.iter().flat_map(|status| &status.steps);
+    let steps = steps.filter(|step| !matches!(step.phase, UpgradePhase::Preflight | UpgradePhase::Snapshot));
+    steps.map(|step| format!("{:<14}{}", step.phase.as_str(), step.message)).collect::<Vec<_>>().join("\n")
 }
 
 fn is_reversible(status: &seedbed_crds::ClusterUpgradeStatus, id: &str) -> bool {
@@ -347,6 +372,11 @@ async fn cancel(seed: &SeedCluster, args: &ClusterArgs, console: &Console) -> Re
         }
         console.activity("rollback", message(&state, condition::SUCCEEDED));
         sleep(POLL_INTERVAL).await;
+    }
+    if upgrade.annotations().contains_key(seedbed_planner::names::FOR_SETTINGS_ANNOTATION) {
+        console
+            .print_step("rolled back", "the cluster has its old settings; now revert the edit of its spec");
+        return Ok(());
     }
     let from = upgrade
         .status

@@ -3,6 +3,7 @@
 use seedbed_crds::{KubeadmDocument, KubeadmPatch, KubeadmPatchType, TimingProfile};
 use seedbed_kubeadm::config::{self, ClusterInput, ConfigError, Endpoint};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 use super::{parse_yaml, source::Item};
 use crate::blueprint::push;
@@ -172,6 +173,8 @@ pub(super) fn for_cluster(settings: &[Setting], has_one_control_plane: bool) -> 
         cert_sans: Vec::new(),
         allocate_node_cidrs: false,
         shares_kernel: false,
+        api_server: seedbed_crds::ApiServer::default(),
+        feature_gates: BTreeMap::new(),
     };
     accepted(settings, &|patches| {
         let conflicts = config::check_patches(&cluster, TimingProfile::Standard, patches).map_err(reason)?;

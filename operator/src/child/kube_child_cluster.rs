@@ -165,11 +165,15 @@ impl ChildCluster for KubeChildCluster {
         node_requests::uncordon_for(&self.connection.client(), &self.key, name, operation).await
     }
 
-    async fn cluster_configuration(&self) -> Result<String, ChildClusterError> {
-        let operation = "read ConfigMap kube-system/kubeadm-config";
+    async fn system_configuration(&self, name: &str, key: &str) -> Result<Option<String>, ChildClusterError> {
+        let operation = format!("read ConfigMap kube-system/{name}");
         let api = Api::<ConfigMap>::namespaced(self.connection.client(), "kube-system");
-        let found = api.get("kubeadm-config").await.map_err(self.error(operation))?;
-        let text = found.data.and_then(|mut data| data.remove("ClusterConfiguration"));
+        let found = api.get_opt(name).await.map_err(self.error(&operation))?;
+        Ok(found.and_then(|found| found.data?.remove(key)))
+    }
+
+    async fn cluster_configuration(&self) -> Result<String, ChildClusterError> {
+        let text = self.system_configuration("kubeadm-config", "ClusterConfiguration").await?;
         text.ok_or_else(|| ChildClusterError::IncompleteObject {
             cluster: self.key.clone(),
             object: "ConfigMap kube-system/kubeadm-config".to_owned(),

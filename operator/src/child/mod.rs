@@ -161,6 +161,9 @@ pub trait ChildCluster: Send + Sync + 'static {
     /// Reads kubeadm's `ClusterConfiguration` from the cluster.
     async fn cluster_configuration(&self) -> Result<String, ChildClusterError>;
 
+    /// Reads a key of a `ConfigMap` in `kube-system`; none if either does not exist.
+    async fn system_configuration(&self, name: &str, key: &str) -> Result<Option<String>, ChildClusterError>;
+
     /// Reads the version and the emulation version of the API server.
     async fn api_server_version(&self) -> Result<ApiServerVersion, ChildClusterError>;
 

@@ -21,7 +21,7 @@ use std::time::Duration;
 use allocations::StoredAllocations;
 use kube::Client;
 use node_cidrs::NodeCidrRegistry;
-use seedbed_crds::{DeletionPolicy, DevCluster};
+use seedbed_crds::{ClusterSettings, DeletionPolicy, DevCluster};
 use seedbed_pki::{CertificateAuthority, ClusterPki};
 use seedbed_planner::allocation::Allocations;
 
@@ -136,6 +136,19 @@ impl ClusterState {
                 Err(error)
             }
         }
+    }
+
+    /// Stores the settings that the control plane runs with, unless they are stored.
+    pub async fn record_settings(
+        &self,
+        cluster: &DevCluster,
+        settings: &ClusterSettings,
+    ) -> Result<(), ReconcileError> {
+        let lost =
+            || ReconcileError::Conflict { object: format!("allocations of {}", metadata::describe(cluster)) };
+        let stored = self.allocations(cluster).await?.ok_or_else(lost)?;
+        let new = Allocations { settings: Some(Box::new(settings.clone())), ..stored.allocations.clone() };
+        if new == stored.allocations { Ok(()) } else { self.write_allocations(cluster, &stored, &new).await }
     }
 
     /// Deletes the allocations. Fails with a conflict if they have changed since `stored` was read.

@@ -30,10 +30,14 @@ pub async fn read(
     let namespace = metadata::namespace(cluster);
     let api = Api::<Secret>::namespaced(ctx.client.clone(), &namespace);
     let refused = |message| Ok(Files { contents: Err(message), warning: None });
-    let of_pool = pool.iter().flat_map(|pool| &pool.spec.files).map(|file| (file, true));
+    let own_files = pool
+        .map_or(&cluster.spec.control_plane.files, |pool| &pool.spec.files)
+        .iter()
+        .map(|file| (file, true));
     let (mut contents, mut withheld) = (FileContents::new(), None);
-    for (file, is_of_pool) in cluster.spec.files.iter().map(|file| (file, false)).chain(of_pool) {
+    for (file, is_own) in cluster.spec.files.iter().map(|file| (file, false)).chain(own_files) {
         let Some(from) = &file.content_from else { continue };
+        let field = if is_own && pool.is_none() { "spec.controlPlane.files" } else { "spec.files" };
         let (name, key, path) = (&from.name, &from.key, &file.path);
         let found = api
             .get_opt(name)
@@ -41,23 +45,23 @@ pub async fn read(
             .map_err(|e| ReconcileError::api(format!("Secret {namespace}/{name}: get"), e))?;
         let Some(secret) = found else {
             return refused(format!(
-                "spec.files: {path} takes its content from Secret {name}, which does not exist in this namespace"
+                "{field}: {path} takes its content from Secret {name}, which does not exist in this namespace"
             ));
         };
         if key != pki::CERTIFICATE && has_keys_of_cluster(&secret, ctx) {
             let message = format!(
-                "spec.files: {path} takes its content from key {key} of Secret {name}, but the keys of clusters are not given out: use tls.crt, or a Secret of your own"
+                "{field}: {path} takes its content from key {key} of Secret {name}, but the keys of clusters are not given out: use tls.crt, or a Secret of your own"
             );
-            withheld = Some((message, is_of_pool));
+            withheld = Some((message, is_own));
         }
         let Some(content) = secret.data.and_then(|mut data| data.remove(key)) else {
             return refused(format!(
-                "spec.files: {path} takes its content from key {key} of Secret {name}, which has no such key"
+                "{field}: {path} takes its content from key {key} of Secret {name}, which has no such key"
             ));
         };
         contents.insert((name.clone(), key.clone()), content.0);
     }
-    let Some((message, is_of_pool)) = withheld else {
+    let Some((message, is_own)) = withheld else {
         return Ok(Files { contents: Ok(contents), warning: None });
     };
     // The first release gave these keys out, and its clusters keep working.
@@ -65,7 +69,7 @@ pub async fn read(
         let matches = |pool| Template { cluster: &cluster.spec, pool, contents: &contents }.matches(machine);
         match (&machine.spec.pool_ref, pool) {
             (Some(own), Some(pool)) if own.name == pool.name_any() => matches(Some(&pool.spec)),
-            _ if is_of_pool => false,
+            _ if is_own => false,
             (None, _) => matches(None),
             // A file that was added to a running cluster is only on its workers.
             (Some(own), _) => ctx.caches.pool(&namespace, &own.name).is_some_and(|own| {

@@ -23,7 +23,8 @@ use crate::runtime::Clock;
 use crate::runtime::ttl_cache::TtlCache;
 
 /// Conditions that are derived from other conditions, whose changes are already published.
-const DERIVED: [&str; 3] = [condition::RECONCILING, condition::STALLED, condition::VERSION_DRIFT];
+const DERIVED: [&str; 4] =
+    [condition::SETTINGS_DRIFT, condition::RECONCILING, condition::STALLED, condition::VERSION_DRIFT];
 
 /// Minimum interval between two writes of a status that are not urgent.
 const MIN_WRITE_INTERVAL: Duration = Duration::from_secs(3);

@@ -1,14 +1,17 @@
 //! Settings of a whole cluster, from its spec and its host.
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use ipnet::Ipv4Net;
+use jiff::SignedDuration;
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{
-    CniType, Containerd, DevCluster, HypervisorHostSpec, KubeadmPatch, NodePool, TimingProfile, UnknownValue,
+    ApiServer, ClusterSettings, CniType, Containerd, DevCluster, HypervisorHostSpec, KubeadmPatch, NodePool,
+    TimingProfile, UnknownValue,
 };
 use seedbed_kubeadm::cni::{BridgeNetwork, CniError};
-use seedbed_kubeadm::config::{self, ClusterInput, ConfigError, Conflict, Endpoint};
+use seedbed_kubeadm::config::{self, ClusterInput, ConfigError, Conflict, Endpoint, SharedDocuments};
 use seedbed_planner::{ipam, names};
 use serde_json::{Value, json};
 
@@ -26,7 +29,8 @@ pub struct ClusterConfig {
     pub pod_cidr: Ipv4Net,
     service_cidr: Ipv4Net,
     dns_domain: String,
-    cert_sans: Vec<String>,
+    pub api_server: ApiServer,
+    feature_gates: BTreeMap<String, bool>,
     /// The user's name or address for the API server.
     endpoint_host: Option<String>,
     /// CNI plugin.
@@ -84,7 +88,8 @@ impl ClusterConfig {
             pod_cidr: range("spec.network.podCIDR", &spec.network.pod_cidr)?,
             service_cidr: range("spec.network.serviceCIDR", &spec.network.service_cidr)?,
             dns_domain: spec.network.dns_domain.clone(),
-            cert_sans: spec.api_server.iter().flat_map(|a| a.extra_sans.clone()).collect(),
+            api_server: spec.api_server.clone().unwrap_or_default(),
+            feature_gates: spec.feature_gates.clone(),
             endpoint_host: spec.control_plane_endpoint.clone(),
             cni: spec.cni.type_,
             patches: spec.kubeadm.clone().unwrap_or_default().patches,
@@ -96,6 +101,28 @@ impl ClusterConfig {
             host_containerd: host.containerd.clone().unwrap_or_default(),
             local_registry: host.local_registry_hosting.as_ref().map(|hosting| hosting.host.clone()),
         })
+    }
+
+    /// Returns the same cluster with other settings.
+    #[must_use]
+    pub fn with(&self, settings: &ClusterSettings) -> Self {
+        Self {
+            api_server: settings.api_server.clone().unwrap_or_default(),
+            feature_gates: settings.feature_gates.clone(),
+            patches: settings.kubeadm.clone().unwrap_or_default().patches,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the documents that all nodes share, with placeholder addresses.
+    pub fn documents(&self) -> Result<SharedDocuments, PlanError> {
+        Ok(config::shared_documents(&self.input(Ipv4Addr::UNSPECIFIED), self.timing, &self.patches)?)
+    }
+
+    /// Returns the lifetime of the control plane's certificates.
+    pub fn certificate_validity(&self) -> Option<SignedDuration> {
+        let validity: kube::core::Duration = self.documents().ok()?.certificate_validity().parse().ok()?;
+        std::time::Duration::from(validity).try_into().ok()
     }
 
     /// Applies the cluster's patches to documents with placeholder addresses, so that an invalid patch is
@@ -125,7 +152,9 @@ impl ClusterConfig {
             pod_cidr: self.pod_cidr,
             service_cidr: self.service_cidr,
             dns_domain: self.dns_domain.clone(),
-            cert_sans: self.cert_sans.iter().cloned().chain(address).collect(),
+            api_server: self.api_server.clone(),
+            feature_gates: self.feature_gates.clone(),
+            cert_sans: self.api_server.extra_sans.iter().cloned().chain(address).collect(),
             allocate_node_cidrs: self.cni != CniType::Bridge,
             shares_kernel: self.shares_kernel,
         }

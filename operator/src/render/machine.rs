@@ -142,7 +142,7 @@ impl MachineConfig<'_> {
             timing: self.cluster.timing,
             patches: self.cluster.patches(),
         })?;
-        Ok(job::init(rendered, pki, &self.cluster.objects(), &self.control_plane(contents)?)?)
+        Ok(job::init(rendered, pki, &self.cluster.objects(), &self.control_plane(pki, contents)?)?)
     }
 
     pub fn join_control_plane(
@@ -153,7 +153,7 @@ impl MachineConfig<'_> {
     ) -> Result<JobFiles, RenderError> {
         let taints = self.object.spec.control_plane.node_taints.as_deref();
         let input = JoinInput { is_control_plane: true, ..self.join_input(taints, &pki.ca.cert_pem, token) };
-        Ok(job::join_control_plane(config::render_join(&input)?, pki, &self.control_plane(contents)?)?)
+        Ok(job::join_control_plane(config::render_join(&input)?, pki, &self.control_plane(pki, contents)?)?)
     }
 
     /// Renders the job that joins this machine to the cluster as a worker.
@@ -182,7 +182,11 @@ impl MachineConfig<'_> {
     }
 
     fn files(&self) -> impl Iterator<Item = &NodeFile> {
-        self.object.spec.files.iter().chain(self.pool.into_iter().flat_map(|p| &p.spec.files))
+        let spec = &self.object.spec;
+        // The role decides, because a worker whose pool was just deleted has no pool either.
+        let of_control_plane =
+            spec.control_plane.files.iter().filter(|_| self.role == MachineRole::ControlPlane);
+        spec.files.iter().chain(of_control_plane).chain(self.pool.into_iter().flat_map(|p| &p.spec.files))
     }
 
     fn node(&self, taints: Option<&[NodeTaint]>) -> NodeInput {
@@ -195,9 +199,11 @@ impl MachineConfig<'_> {
         }
     }
 
-    fn control_plane(&self, contents: &FileContents) -> Result<Machine, RenderError> {
+    fn control_plane(&self, pki: &ClusterPki, contents: &FileContents) -> Result<Machine, RenderError> {
         let virtual_ip = Some(ipam::api_server_address(&self.node_cidr));
-        Ok(Machine { virtual_ip, ..self.machine(contents)? })
+        let mut machine = Machine { virtual_ip, ..self.machine(contents)? };
+        machine.files.extend(seedbed_kubeadm::api_server::files(&self.cluster.api_server, pki));
+        Ok(machine)
     }
 
     fn machine(&self, contents: &FileContents) -> Result<Machine, RenderError> {
@@ -224,7 +230,7 @@ impl MachineConfig<'_> {
     }
 }
 
-fn file(file: &NodeFile, contents: &FileContents) -> Result<GuestFile, RenderError> {
+pub fn file(file: &NodeFile, contents: &FileContents) -> Result<GuestFile, RenderError> {
     let mode = u32::from_str_radix(&file.permissions, 8)
         .map_err(|_| RenderError::Permissions { path: file.path.clone(), found: file.permissions.clone() })?;
     let content = match &file.content_from {

@@ -5,4 +5,4 @@ mod containerd;
 mod machine;
 
 pub use crate::render::cluster::{ClusterConfig, PlanError, shared_endpoint};
-pub use crate::render::machine::{MachineConfig, RenderError, TOKEN_TTL_SECONDS};
+pub use crate::render::machine::{MachineConfig, RenderError, TOKEN_TTL_SECONDS, file};

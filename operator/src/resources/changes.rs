@@ -22,6 +22,7 @@ pub fn of_cluster(cluster: &DevCluster) -> impl Debug + use<> {
         status.and_then(|s| s.host.clone()),
         status.is_some_and(|s| s.initialized),
         status.and_then(|s| s.timing_profile),
+        status.and_then(|s| s.applied_settings.as_deref()).map(seedbed_planner::settings::id),
         hibernation_stage(cluster),
         cluster.condition(condition::READY).is_some_and(|c| c.reason == Reason::RecoveringEtcd.as_str()),
     )
@@ -66,5 +67,6 @@ pub fn of_upgrade(upgrade: &ClusterUpgrade) -> impl Debug + use<> {
         upgrade::progress(upgrade),
         upgrade::updates_addons(upgrade),
         upgrade::waits_for_approval(upgrade),
+        upgrade::problem(upgrade).is_some(),
     )
 }

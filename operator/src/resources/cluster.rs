@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use seedbed_crds::conditions::condition;
-use seedbed_crds::{ClusterPowerState, DevCluster, HibernationStage, LocalReference};
+use seedbed_crds::{ClusterPowerState, ClusterSettings, DevCluster, HibernationStage, LocalReference};
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::names::WOKEN_ANNOTATION;
 use seedbed_planner::pod_network;
@@ -16,6 +16,24 @@ use crate::resources::conditions::HasConditions;
 pub fn is_initialized(cluster: &DevCluster, allocations: Option<&Allocations>) -> bool {
     cluster.status.as_ref().is_some_and(|status| status.initialized)
         || allocations.is_some_and(|allocations| allocations.initialized)
+}
+
+/// Returns the settings that the control plane runs with. The status has a copy, because allocations can be lost.
+pub fn applied_settings<'a>(
+    cluster: &'a DevCluster,
+    allocations: Option<&'a Allocations>,
+) -> Option<&'a ClusterSettings> {
+    allocations
+        .and_then(|stored| stored.settings.as_deref())
+        .or_else(|| cluster.status.as_ref()?.applied_settings.as_deref())
+}
+
+/// Returns the cluster with these settings in its spec. Machines get no edit that an upgrade can still roll back.
+pub fn as_applied(mut cluster: DevCluster, allocations: Option<&Allocations>) -> DevCluster {
+    if let Some(applied) = applied_settings(&cluster, allocations).cloned() {
+        seedbed_planner::settings::overwrite(&mut cluster.spec, &applied);
+    }
+    cluster
 }
 
 /// Returns the host of a cluster that has one. The API server refuses a machine with the empty name that others get.

@@ -4,7 +4,8 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
-    Approval, ClusterUpgrade, DevCluster, UpgradePhase, UpgradeRollback, UpgradeStep, UpgradeStepState,
+    Approval, ClusterUpgrade, DevCluster, SettingsChange, UpgradePhase, UpgradeRollback, UpgradeStep,
+    UpgradeStepState,
 };
 use seedbed_planner::names::GENERATION_ANNOTATION;
 use seedbed_planner::upgrade::Version;
@@ -25,6 +26,8 @@ pub struct JournalEntry {
     pub from: String,
     /// The new version.
     pub to: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<Box<SettingsChange>>,
     /// The steps, each with its compensation.
     pub steps: Vec<UpgradeStep>,
     /// Why the upgrade is rolled back, if it is.
@@ -47,6 +50,7 @@ impl JournalEntry {
             cluster_uid,
             from: versions.0.to_string(),
             to: versions.1.to_string(),
+            settings: None,
             steps: upgrade_state.steps,
             rollback: upgrade_state.rollback,
             transitions: upgrade_state.transitions,
@@ -62,6 +66,7 @@ impl JournalEntry {
             cluster_uid: status.cluster_uid.clone()?,
             from: status.from.clone()?,
             to: status.to.clone()?,
+            settings: status.settings.clone(),
             steps: status.steps.clone(),
             rollback: status.rollback.clone(),
             transitions: status.transitions,
@@ -121,6 +126,14 @@ pub fn progress(upgrade: &ClusterUpgrade) -> (bool, Option<Outcome>) {
 /// Returns true if the upgrade has reached the step that a user has to approve.
 pub fn waits_for_approval(upgrade: &ClusterUpgrade) -> bool {
     upgrade.condition(condition::SUCCEEDED).is_some_and(|c| c.reason == Reason::WaitingForApproval.as_str())
+}
+
+/// Returns why the upgrade is rolled back, or else why it is stalled.
+pub fn problem(upgrade: &ClusterUpgrade) -> Option<String> {
+    let rollback = upgrade.status.as_ref()?.rollback.as_ref().map(|rollback| &rollback.message);
+    rollback
+        .or(upgrade.condition(condition::STALLED).filter(|c| c.status == "True").map(|c| &c.message))
+        .cloned()
 }
 
 /// Returns the UID of the cluster on which the upgrade was started.

@@ -127,4 +127,5 @@ matrix! {
     revert_to_disk_snapshot: DAMAGED_SNAPSHOT;
     restore_and_clone_snapshot: SNAPSHOT;
     keep_snapshot_of_upgrade: KEPT_SNAPSHOT;
+    change_settings: SETTINGS;
 }

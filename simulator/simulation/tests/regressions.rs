@@ -27,6 +27,8 @@ mod pki;
 mod placement;
 #[path = "regressions/pools.rs"]
 mod pools;
+#[path = "regressions/settings.rs"]
+mod settings;
 #[path = "regressions/snapshots.rs"]
 mod snapshots;
 #[path = "regressions/specs.rs"]

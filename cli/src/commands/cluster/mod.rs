@@ -1,5 +1,6 @@
 //! The command `cluster`. It only writes objects: the operator does the rest, also if the command is interrupted.
 
+mod audit_log;
 mod create;
 mod delete;
 mod describe;
@@ -30,6 +31,9 @@ pub(super) async fn cluster(
         }
         ClusterCommand::Delete { cluster, yes } => delete::delete(target, cluster, *yes, console).await,
         ClusterCommand::Kubeconfig { name } => kubeconfig(&seed().await?, name, console).await,
+        ClusterCommand::AuditLog { name, tail } => {
+            Box::pin(audit_log::print(&seed().await?, name, *tail, console)).await
+        }
         ClusterCommand::Forward { name } => publish_ports::forward(&seed().await?, name, console).await,
         ClusterCommand::Clone(args) => snapshot::clone(&seed().await?, args, console).await,
         ClusterCommand::Hibernate(args) => {

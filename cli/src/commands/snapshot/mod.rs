@@ -142,10 +142,11 @@ async fn restore(
     }
     result?;
     let ready: DevCluster = wait(seed, cluster, condition::READY, args, console).await?;
-    let drift = ready
-        .state()
-        .condition(condition::VERSION_DRIFT)
-        .filter(|found| found.status == "True")
+    let state = ready.state();
+    let drift = [condition::VERSION_DRIFT, condition::SETTINGS_DRIFT]
+        .into_iter()
+        .filter_map(|type_| state.condition(type_))
+        .find(|found| found.status == "True")
         .map(|found| format!("; {}", found.message));
     console.print_step("ready", &format!("{}{}", Key::of(&ready).qualified(), drift.unwrap_or_default()));
     Ok(())

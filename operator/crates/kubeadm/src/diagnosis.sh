@@ -3,22 +3,7 @@ shopt -s nullglob
 root=${1:-}
 [ -e "$root/var/lib/kubelet/config.yaml" ] || exit 0
 
-# report WHAT: prints the last error of the log on standard input, or else its last line, and ends the script.
-report() {
-  awk -v what="$1" '
-    { sub(/^[^ ]+ std(out|err) [FP] /, "") }
-    NF { last = $0 }
-    /^(Error|error|panic|flag provided)|^[EF][0-9][0-9][0-9][0-9] |"level":"(error|fatal|panic)"/ { error = $0 }
-    END {
-      line = error ? error : last
-      # The time would change the message after each restart. After an invalid value, the kubelet adds its whole configuration.
-      sub(/^[IWEF][0-9][0-9][0-9][0-9] [^]]*\] /, "", line)
-      sub(/"ts":"[^"]*",/, "", line)
-      sub(/, path: &.*/, "", line)
-      print what ": " (line ? substr(line, 1, 500) : "it wrote no log")
-    }'
-  exit 0
-}
+report() { last_error "$1" && exit 0; }
 
 # kubeadm starts the kubelet before all of its files exist, so one restart means nothing.
 read -r -d '' restarts state < <(systemctl show --value --property NRestarts kubelet; systemctl show --value --property SubState kubelet)

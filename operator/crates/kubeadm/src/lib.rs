@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`timing`] | timing profiles, and the table of the settings that they change |
 //! | [`config`] | kubeadm `v1beta4` configuration for `init` and `join`, with the user's patches applied |
+//! | [`api_server`] | the arguments and files behind the fields of `spec.apiServer` |
 //! | [`patch`] | strategic merge and JSON 6902 patches, and the fields that they must not change |
 //! | [`cni`] | the `Bridge` pod network: pod CIDRs, routes, masquerading, CNI configuration |
 //! | [`cloudinit`] | cloud-init user data and metadata, and the CIDATA disk image |
@@ -18,6 +19,7 @@
 //! | [`upgrade`] | scripts that upgrade a node or roll it back |
 //! | [`etcd_recovery`] | the script that rebuilds etcd from one member |
 
+pub mod api_server;
 pub mod cloudinit;
 pub mod cni;
 pub mod config;

@@ -1,5 +1,8 @@
 //! The certificate authorities and keys of a cluster.
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use sha2::{Digest as _, Sha256};
+
 use super::authority::AUTHORITY_LIFETIME;
 use super::{CertificateAuthority, KeyPairPem, Lifetime, PkiError};
 
@@ -25,6 +28,14 @@ pub struct ClusterPki {
 }
 
 impl ClusterPki {
+    /// Returns the key with which the API server encrypts Secrets, in Base64. It follows from the CA's key, so that every backup,
+    /// snapshot and clone that has the cluster's keys can read its Secrets. Stored data depends on this formula.
+    pub fn encryption_key(&self, generation: u32) -> String {
+        // A Secret that was restored by hand can have other line breaks.
+        let secret: String = self.ca.key_pem.split_whitespace().collect();
+        STANDARD.encode(Sha256::digest(format!("seedbed encryption at rest {generation} {secret}")))
+    }
+
     /// Generates new CAs and keys. `now` is in seconds since 1970-01-01T00:00:00Z. The CAs are valid for ten years.
     pub fn generate(now: i64) -> Result<Self, PkiError> {
         let lifetime = Lifetime::starting(now, AUTHORITY_LIFETIME);

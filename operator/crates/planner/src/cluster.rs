@@ -13,6 +13,7 @@ use crate::decision::{self, RequeueHint, Wait, stalled, unknown, wait};
 use crate::etcd_recovery::{self, Recovery, RecoveryObservation, Step};
 use crate::health_check::{self, CheckedMachine, HealthCheckResult};
 use crate::upgrade::Version;
+use crate::upgrade::settings_target::{self, NewUpgrade, SettingsDecision, SettingsObservation};
 use crate::upgrade::version_target::{self, VersionDecision, VersionObservation};
 
 /// The observed state of a cluster that is not being deleted.
@@ -75,6 +76,10 @@ pub struct ClusterObservation {
     pub upgrading: bool,
     /// The versions and upgrades; none until the control plane is initialized.
     pub versions: Option<VersionObservation>,
+    /// Whether the allocations of an initialized cluster lack the settings that it runs with.
+    pub lacks_settings: bool,
+    /// None until they have them, and while the spec is invalid.
+    pub settings: Option<SettingsObservation>,
     pub upgrade_history_limit: usize,
 }
 
@@ -87,6 +92,7 @@ pub struct Assessment {
     pub addons: Option<AddonChange>,
     /// What the version in the spec requires. `None` until the control plane is initialized.
     pub version: Option<VersionDecision>,
+    pub settings: Option<SettingsDecision>,
     /// The names of finished upgrades that exceed the history limit.
     pub expired_upgrades: Vec<String>,
 }
@@ -96,11 +102,15 @@ impl Assessment {
     pub fn of(observed: &ClusterObservation, is_taken: &dyn Fn(&str) -> bool) -> Self {
         let versions = observed.versions.as_ref();
         let limit = observed.upgrade_history_limit;
+        let version = versions.map(|versions| version_target::decide(versions, is_taken));
         Self {
             recovery: observed.etcd.as_ref().and_then(etcd_recovery::next_step),
             health: health_check::check(observed.health_check.as_ref(), &observed.machines),
             addons: observed.addons.as_ref().and_then(Addons::next_change),
-            version: versions.map(|versions| version_target::decide(versions, is_taken)),
+            settings: observed.settings.as_ref().and_then(|settings| {
+                Some(settings_target::decide(settings, versions?, version.as_ref()?, is_taken))
+            }),
+            version,
             expired_upgrades: versions
                 .map(|found| {
                     version_target::exceeding_history_limit(&found.upgrades, limit, found.generation)
@@ -207,6 +217,9 @@ crate::effect::effects! {
         /// Record in the allocations that the control plane is initialized. The status says so already, and
         /// the spec can no longer change.
         PersistInitialized => "recording that the control plane is initialized",
+        /// Add the settings to allocations that an earlier operator wrote, or that were lost.
+        RecordSettings => "recording the settings of the control plane",
+        CreateSettingsUpgrade(NewUpgrade) => "creating the upgrade to the settings in the spec",
         /// Write the administrator's kubeconfig to its Secret.
         WriteKubeconfig => "writing the kubeconfig",
         /// Create or delete a Job that installs or removes an add-on.
@@ -232,6 +245,7 @@ impl Effect {
         matches!(
             self,
             Self::UpdateNetwork
+                | Self::RecordSettings
                 | Self::ScaleControlPlane(..)
                 | Self::RecordRecovery(..)
                 | Self::RebuildEtcd(..)
@@ -239,6 +253,7 @@ impl Effect {
                 | Self::ReplaceUnhealthyMachine(..)
                 | Self::ChangeAddons(..)
                 | Self::CreateUpgrade(..)
+                | Self::CreateSettingsUpgrade(..)
                 | Self::DeleteUpgrades(..)
         )
     }
@@ -259,6 +274,7 @@ impl Effect {
                 | Self::ReplaceControlPlane
                 | Self::DeleteMachines
                 | Self::CreateUpgrade(..)
+                | Self::CreateSettingsUpgrade(..)
                 | Self::DeleteUpgrades(..)
         )
     }
@@ -344,6 +360,9 @@ pub fn decide(observed: &ClusterObservation, assessment: &Assessment) -> Decisio
 
 /// Decides the next step for a cluster that has its network, its keys and a control plane machine.
 fn decide_maintenance(observed: &ClusterObservation, assessment: &Assessment) -> Decision {
+    if observed.lacks_settings {
+        return Decision::Run(Effect::RecordSettings);
+    }
     if observed.endpoint_known && !observed.kubeconfig {
         return Decision::Run(Effect::WriteKubeconfig);
     }
@@ -396,6 +415,13 @@ fn decide_maintenance(observed: &ClusterObservation, assessment: &Assessment) ->
             return Decision::Run(Effect::CreateUpgrade(name, to));
         }
         Some(VersionDecision::DeleteUpgrade(name)) => obsolete.push(name),
+        _ => {}
+    }
+    match assessment.settings.clone() {
+        Some(SettingsDecision::Create(upgrade)) => {
+            return Decision::Run(Effect::CreateSettingsUpgrade(upgrade));
+        }
+        Some(SettingsDecision::Delete(name)) => obsolete.push(name),
         _ => {}
     }
     if !obsolete.is_empty() {
@@ -535,6 +561,8 @@ mod tests {
             upgrading: false,
             control_planes: Vec::new(),
             endpoint_known: false,
+            settings: None,
+            lacks_settings: false,
         }
     }
 

@@ -31,6 +31,7 @@ pub mod placement;
 pub mod pod_network;
 pub mod quorum;
 pub mod schedule;
+pub mod settings;
 pub mod snapshot;
 pub mod upgrade;
 

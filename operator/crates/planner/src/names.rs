@@ -26,6 +26,10 @@ pub const ADDON_NAMESPACE_LABEL: &str = "seedbed.dev/addon-namespace";
 pub const ADDON_SEQUENCE_LABEL: &str = "seedbed.dev/addon-sequence";
 /// Annotation with the generation of the cluster's spec, on upgrades that the cluster created.
 pub const GENERATION_ANNOTATION: &str = "seedbed.dev/for-generation";
+/// Annotation of those among them that keep the version, with the ID of the settings that they are for.
+pub const FOR_SETTINGS_ANNOTATION: &str = "seedbed.dev/for-settings";
+/// Annotation of a control plane with the hash of its commands. Upgrades bring it the rest of its template.
+pub const COMMANDS_ANNOTATION: &str = "seedbed.dev/commands-hash";
 /// Annotation that requests a restart of a machine. The operator removes it when the machine is off.
 pub const RESTART_ANNOTATION: &str = "seedbed.dev/restart";
 /// Value of that annotation that cuts the power. With any other value, the guest shuts down first.

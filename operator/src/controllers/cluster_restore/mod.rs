@@ -131,6 +131,9 @@ async fn execute(
         }
         Effect::CreateMachines(indices) => {
             let source = scope.source.as_ref().ok_or_else(changed)?;
+            if let Some(settings) = &source.contents.settings {
+                ctx.cluster_state.record_settings(cluster()?, settings).await?;
+            }
             for member in
                 source.contents.machines.iter().filter(|member| indices.contains(&member.address_index))
             {

@@ -18,7 +18,7 @@ use crate::error::ReconcileError;
 use crate::hosts::guest::guest_of;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
-use crate::resources::cluster::{is_initialized, missing_host};
+use crate::resources::cluster::{applied_settings, as_applied, is_initialized, missing_host};
 use crate::resources::{machine, snapshot, worker_version};
 
 pub struct Plan {
@@ -49,6 +49,10 @@ pub async fn load(
             "waiting until the cluster's control plane is initialized",
         )));
     };
+    if applied_settings(&cluster, Some(&allocations)).is_none() {
+        let message = "waiting until the cluster has recorded its settings";
+        return Ok(Err(Wait { requeue: RequeueHint::Soon, ..Wait::new(Reason::NotInitialized, message) }));
+    }
     let Some(keys) = ctx.cluster_state.pki(&cluster).await? else {
         return Ok(Err(Wait::stalled(
             Reason::ClusterKeysMissing,
@@ -99,7 +103,8 @@ pub async fn load(
         shares_kernel: capabilities.shares_kernel,
         namespace,
         name: cluster.name_any(),
-        cluster: cluster.spec.clone(),
+        cluster: as_applied(cluster.clone(), Some(&allocations)).spec,
+        settings: applied_settings(&cluster, Some(&allocations)).cloned().map(Box::new),
         pools: ctx
             .caches
             .pools_of_cluster(&cluster)
@@ -123,7 +128,10 @@ fn member(machine: &DevMachine, allocations: &Allocations) -> Option<Member> {
     let (name, uid) = (machine.name_any(), metadata::uid(machine));
     let allocation = allocations.machine(&name, &uid)?;
     let mut annotations = machine.annotations().clone();
-    annotations.retain(|key, _| [names::TEMPLATE_ANNOTATION, names::SIZE_ANNOTATION].contains(&key.as_str()));
+    annotations.retain(|key, _| {
+        [names::TEMPLATE_ANNOTATION, names::COMMANDS_ANNOTATION, names::SIZE_ANNOTATION]
+            .contains(&key.as_str())
+    });
     Some(Member {
         index: name.rsplit('-').next()?.parse().ok()?,
         address_index: allocation.host_index,

@@ -1,15 +1,16 @@
 //! Executes one effect of an upgrade on a machine. Every effect is idempotent.
 
-use seedbed_crds::{UpgradePhase, UpgradeStep, UpgradeStepState};
+use seedbed_crds::UpgradeStep;
 use seedbed_hypervisor::{AttachedDisk, VolumeFormat};
-use seedbed_kubeadm::upgrade::{self as jobs, DISK_SERIAL};
+use seedbed_kubeadm::upgrade::DISK_SERIAL;
 use seedbed_planner::upgrade::Effect;
 use seedbed_planner::upgrade::execution::UpgradeState;
 
 use super::scope::{MachineTarget, UpgradeScope};
+use super::{job, resize};
 use crate::child::drain;
 use crate::error::{ReconcileError, StepKind};
-use crate::hosts::{guest_jobs, releases};
+use crate::hosts::releases;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 
@@ -44,7 +45,8 @@ pub async fn execute(
             host.revert_to_snapshot(domain, owner).await?;
             host.start_domain(domain, owner).await?;
         }
-        Effect::StartJob => start_job(scope, upgrade_state, step, target, ctx).await?,
+        Effect::StartJob => job::start(scope, upgrade_state, step, target, ctx).await?,
+        Effect::ResizeMachine => resize::request(scope, step, &target.machine, ctx).await?,
         Effect::Cordon => _ = child.cordon_for(&node, &upgrade).await?,
         Effect::Evict => return Ok(drain::evict_pods(child.as_ref(), &node, ctx.clock.now()).await?),
         Effect::Uncordon => _ = child.uncordon_for(&node, &upgrade).await?,
@@ -53,6 +55,7 @@ pub async fn execute(
         | Effect::KeepSnapshot
         | Effect::CreateCheckJob
         | Effect::DeleteCheckJobs
+        | Effect::RecordSettings
         | Effect::ReleaseLock
         | Effect::RemoveFinalizer => {}
     }
@@ -72,66 +75,5 @@ fn volume(scope: &UpgradeScope, ctx: &ControllerContext) -> Result<String, Recon
             StepKind::Release,
             format!("KubernetesRelease {} has no spec.upgradeDisk: add it", metadata::name(&release)),
         )
-    })
-}
-
-async fn start_job(
-    scope: &UpgradeScope,
-    upgrade_state: &UpgradeState,
-    step: &UpgradeStep,
-    target: &MachineTarget,
-    ctx: &ControllerContext,
-) -> Result<(), ReconcileError> {
-    let is_rollback = step.state == UpgradeStepState::RollingBack;
-    let Some(job) = job(step.phase, is_rollback) else {
-        return Ok(());
-    };
-    let configuration = if job.changes_configuration() {
-        let found = scope.child.cluster_configuration().await?;
-        let emulated = scope.emulated().filter(|_| job == jobs::UpgradeJob::ControlPlane);
-        Some(
-            jobs::set_emulated_version(&found, emulated.as_deref())
-                .map_err(|error| ReconcileError::step(StepKind::Configuration, error))?,
-        )
-    } else {
-        None
-    };
-    let token = upgrade_state.token(step, is_rollback, step.attempt);
-    let files = jobs::render(&jobs::JobInput {
-        job,
-        token: token.clone(),
-        upgrade: metadata::uid(&scope.upgrade),
-        from: scope.from.to_string(),
-        to: scope.to.to_string(),
-        emulated: scope.emulated(),
-        replaces_kubelet: scope.replaces_kubelet(&target.machine, ctx),
-        has_emulated_processors: scope.has_emulated_processors,
-        stop: upgrade_state.earlier_tokens(step),
-        configuration,
-    })
-    .map_err(|error| ReconcileError::step(StepKind::Render, error))?;
-    target.guest.start(&guest_jobs::job(token, files)).await?;
-    Ok(())
-}
-
-/// Returns the job that executes the phase on a machine, or its compensation.
-fn job(phase: UpgradePhase, is_rollback: bool) -> Option<jobs::UpgradeJob> {
-    Some(match (phase, is_rollback) {
-        (UpgradePhase::Snapshot, false) => jobs::UpgradeJob::Snapshot,
-        (UpgradePhase::Snapshot, true) => jobs::UpgradeJob::RollbackSnapshot,
-        (UpgradePhase::Preload, false) => jobs::UpgradeJob::Preload,
-        (UpgradePhase::Preload, true) => jobs::UpgradeJob::RollbackPreload,
-        (UpgradePhase::ControlPlane, false) => jobs::UpgradeJob::ControlPlane,
-        (UpgradePhase::ControlPlane, true) => jobs::UpgradeJob::RollbackControlPlane,
-        (UpgradePhase::Commit, false) => jobs::UpgradeJob::Commit,
-        (UpgradePhase::Commit, true) => jobs::UpgradeJob::Restore,
-        (UpgradePhase::Etcd, false) => jobs::UpgradeJob::Etcd,
-        (UpgradePhase::Nodes, false) => jobs::UpgradeJob::Kubelet,
-        (UpgradePhase::Nodes, true) => jobs::UpgradeJob::RollbackKubelet,
-        (UpgradePhase::Addons, false) => jobs::UpgradeJob::Addons,
-        (UpgradePhase::Verify, true) => jobs::UpgradeJob::PrepareRestore,
-        (UpgradePhase::Preflight | UpgradePhase::Soak | UpgradePhase::Other(_), _)
-        | (UpgradePhase::Etcd | UpgradePhase::Addons, true)
-        | (UpgradePhase::Verify, false) => return None,
     })
 }

@@ -103,6 +103,9 @@ pub async fn reconcile_active(
     }
     match decision {
         UpgradeDecision::Persist(next) => {
+            if next.outcome() == Some(execution::Outcome::Done) {
+                super::settings::record(&scope, ctx).await?;
+            }
             let entry = entry.with(&next);
             lock::write_journal(client, &upgrade, &entry, version).await?;
             let action = update_status(&upgrade, &entry, None, Duration::ZERO, ctx).await?;

@@ -22,7 +22,11 @@ pub fn build(
     let summary = summary(entry, &upgrade_state, wait);
     let generation = upgrade.metadata.generation;
     let old = upgrade.status.clone().unwrap_or_default();
-    let success_message = format!("the cluster runs {}", entry.to);
+    let success_message = format!(
+        "the cluster runs {}{}",
+        entry.to,
+        if entry.settings.is_some() { " with the new settings" } else { "" }
+    );
     let mut updates = summary.completion_conditions(Reason::Upgraded, &success_message);
     updates.push(point_of_no_return(upgrade, entry, &upgrade_state));
     ClusterUpgradeStatus {
@@ -32,6 +36,7 @@ pub fn build(
         cluster_uid: Some(entry.cluster_uid.clone()),
         from: Some(entry.from.clone()),
         to: Some(entry.to.clone()),
+        settings: entry.settings.clone(),
         steps: entry.steps.clone(),
         step: Some(format!("{}/{}", upgrade_state.done(), upgrade_state.steps.len())),
         // After a rollback, there is nothing left to roll back.
@@ -46,9 +51,14 @@ pub fn build(
     }
 }
 
+/// Returns what a rollback leads to.
+fn origin(entry: &JournalEntry) -> &str {
+    if entry.from == entry.to { "its old settings" } else { &entry.from }
+}
+
 fn summary(entry: &JournalEntry, upgrade_state: &UpgradeState, wait: Option<&Wait>) -> ReadySummary {
     let cause = entry.rollback.as_ref().map(|rollback| rollback.message.clone()).unwrap_or_default();
-    let rolled_back = format!("{cause}; the cluster was rolled back to {}", entry.from);
+    let rolled_back = format!("{cause}; the cluster was rolled back to {}", origin(entry));
     match upgrade_state.outcome() {
         Some(Outcome::Done) => return ReadySummary::Ready,
         Some(Outcome::RolledBack) if upgrade_state.is_restored() => {
@@ -131,10 +141,14 @@ fn point_of_no_return(
                 "; if the upgrade fails, the snapshot is restored, and writes{since} are lost, because spec.onFailureAfterCommit is RestoreSnapshot"
             )
         };
-        let message = format!("the API server may have stored objects that {} cannot read{loss}", entry.from);
+        let message = if entry.from == entry.to {
+            format!("the new settings are committed{loss}")
+        } else {
+            format!("the API server may have stored objects that {} cannot read{loss}", entry.from)
+        };
         return ConditionUpdate::new(type_, true, Reason::RollbackImpossible, message);
     }
-    let message = format!("the cluster can be rolled back to {}", entry.from);
+    let message = format!("the cluster can be rolled back to {}", origin(entry));
     ConditionUpdate::new(type_, false, Reason::RollbackPossible, message)
 }
 

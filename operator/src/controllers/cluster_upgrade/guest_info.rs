@@ -19,13 +19,15 @@ use crate::resources::machine;
 /// Number of guests that are queried concurrently.
 const CONCURRENCY: usize = 16;
 /// Timeout of one guest. A busy emulated guest needs seconds to start each program.
-const TIMEOUT: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(2);
 /// Time to live of collected information.
 pub const TTL: Duration = Duration::from_mins(2);
 /// Maximum length of an error message in characters.
 const MAX_MESSAGE_CHARS: usize = 300;
 
+/// Each upgrade, by its UID, asks anew: somebody may have edited a manifest just before.
 pub async fn collect(
+    upgrade: &str,
     cluster: &DevCluster,
     machines: &[DevMachine],
     hypervisor: Observed<Arc<dyn Hypervisor>>,
@@ -48,7 +50,10 @@ pub async fn collect(
         .map(|node| {
             let (_, _, guest) = guest_of(&node, cluster, hypervisor.clone(), &ctx.clock);
             async move {
-                (node.node_name().to_owned(), guest_info(&metadata::uid(&node), &guest, reconciler).await)
+                (
+                    node.node_name().to_owned(),
+                    guest_info(&format!("{upgrade} {}", metadata::uid(&node)), &guest, reconciler).await,
+                )
             }
         })
         .buffered(CONCURRENCY)
@@ -57,16 +62,16 @@ pub async fn collect(
 }
 
 /// Returns the cached information of the guest, or queries it.
-async fn guest_info(uid: &str, guest: &Guest, reconciler: &Reconciler) -> Observed<GuestInfo> {
+async fn guest_info(key: &str, guest: &Guest, reconciler: &Reconciler) -> Observed<GuestInfo> {
     let ctx = &*reconciler.ctx;
     let clock = &ctx.clock;
-    if let Some(info) = reconciler.guest_info.get(uid, clock.elapsed()) {
+    if let Some(info) = reconciler.guest_info.get(key, clock.elapsed()) {
         return Observed::Known(info);
     }
     match query(guest).await {
         Ok(text) => match guest_info_parser::parse(&text) {
             Ok(info) => {
-                reconciler.guest_info.insert(uid, info.clone(), clock.elapsed());
+                reconciler.guest_info.insert(key, info.clone(), clock.elapsed());
                 Observed::Known(info)
             }
             Err(why) => Observed::unknown(format!("cannot parse the guest information: {why}")),

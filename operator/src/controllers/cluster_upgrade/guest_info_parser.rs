@@ -29,6 +29,12 @@ pub fn parse(text: &str) -> Result<GuestInfo, String> {
     let control_plane = if value("etcd data").is_some() {
         Some(ControlPlaneInfo {
             certificates: values("certificate").into_iter().map(certificate).collect::<Result<_, _>>()?,
+            manifest_edits: match value("no manifests") {
+                Some(why) => Observed::unknown(why),
+                None => {
+                    Observed::Known(values("manifest").into_iter().map(manifest).collect::<Result<_, _>>()?)
+                }
+            },
             etcd: EtcdInfo {
                 health: value("etcd health").map_or_else(|| no_response("/health"), health),
                 data: number("etcd data")?,
@@ -44,6 +50,19 @@ pub fn parse(text: &str) -> Result<GuestInfo, String> {
         filesystems: filesystems(&values("disk"))?,
         control_plane,
     })
+}
+
+/// Parses a line `NAME FOUND EXPECTED`, with both manifests in Base64.
+fn manifest(line: &str) -> Result<(String, Vec<String>), String> {
+    let mut fields = line.split(' ');
+    let name = fields.next().unwrap_or_default();
+    let mut next = || {
+        fields
+            .next()
+            .and_then(|text| STANDARD.decode(text).ok())
+            .ok_or(format!("found no two manifests of {name}"))
+    };
+    Ok((name.to_owned(), seedbed_kubeadm::upgrade::manifest_edits(&next()?, &next()?)))
 }
 
 fn no_response<T>(path: &str) -> Observed<T> {

@@ -9,6 +9,7 @@ mod execution_status;
 mod guest_info;
 mod guest_info_parser;
 mod interruptions;
+mod job;
 mod observe_health;
 mod observe_machine;
 mod observe_step;
@@ -16,7 +17,9 @@ mod preflight;
 mod preflight_status;
 mod record;
 mod recovery;
+mod resize;
 mod scope;
+mod settings;
 mod watches;
 
 use std::sync::Arc;
@@ -107,7 +110,7 @@ struct Reconciler {
     interruptions: Interruptions,
     /// Clean-ups of completed upgrades, by the upgrade's UID.
     cleanups: TtlCache<CleanupState>,
-    /// Resources of guests, by the machine's UID.
+    /// Resources of guests, by the UIDs of upgrade and machine.
     guest_info: TtlCache<GuestInfo>,
     /// Requests that an API server has answered, by the upgrade's UID.
     request_counts: TtlCache<Observed<RequestCounts>>,
@@ -303,7 +306,8 @@ fn first_entry(
     let cluster_uid =
         ctx.caches.cluster_uid(&metadata::namespace(upgrade), &upgrade.spec.cluster_ref.name)?;
     let upgrade_state = UpgradeState::started(metadata::uid(upgrade), plan.steps.clone(), now);
-    Some(JournalEntry::new(upgrade, cluster_uid, (from, report.to), upgrade_state))
+    let entry = JournalEntry::new(upgrade, cluster_uid, (from, report.to), upgrade_state);
+    Some(JournalEntry { settings: report.settings.clone(), ..entry })
 }
 
 /// Adds the finalizer and acquires the upgrade lock of the cluster.
@@ -366,6 +370,7 @@ mod tests {
             plan: None,
             findings: severity.map(finding).into_iter().collect(),
             is_up_to_date: false,
+            settings: None,
         }
     }
 

@@ -51,6 +51,10 @@ async fn observe_machine(
     if !is_bootstrapped(&target.machine) {
         return unknown_machine(&machine.name, step, "has not joined the cluster yet".into());
     }
+    if step.phase == UpgradePhase::Resize {
+        machine.job = super::resize::progress(scope, step, &target.machine, &reconciler.ctx).await;
+        return machine;
+    }
     machine.reverts_disk = upgrade_state.reverts_disk(&machine.name);
     let restores_snapshot =
         is_rolling_back(step) && matches!(step.phase, UpgradePhase::Commit | UpgradePhase::Verify);
@@ -138,7 +142,12 @@ async fn job_state(target: &MachineTarget, token: &str) -> Observed<Job> {
         Ok(JobProgress::NotStarted) => Observed::Known(Job::NotStarted),
         Ok(JobProgress::Running) => Observed::Known(Job::Running),
         Ok(JobProgress::Succeeded) => Observed::Known(Job::Succeeded),
-        Ok(JobProgress::Failed(log)) => Observed::Known(Job::Failed(log)),
+        Ok(JobProgress::Failed(log)) => {
+            Observed::Known(match seedbed_kubeadm::upgrade::settings::rejection(&log) {
+                Some(error) => Job::Rejected(error.to_owned()),
+                None => Job::Failed(log),
+            })
+        }
         Ok(JobProgress::Interrupted(_)) => Observed::Known(Job::Interrupted),
         Err(error) => Observed::unknown(match Outage::of(&target.machine.spec) {
             Some(outage) => format!("{}. {}", outage.message, outage.reason.remedy()),

@@ -27,7 +27,7 @@ pub async fn observe(
     let mut observed = UpgradeObservation {
         paused: scope.cluster.spec.paused,
         uninterrupted_since: ctx.clock.now(),
-        cancel: cancel(scope, ctx),
+        cancel: cancel(scope, ctx).or(super::settings::withdrawn(scope, ctx).await),
         missing_approval: missing_approval(&scope.upgrade, &scope.cluster),
         restore_on_failure: spec.on_failure_after_commit == OnFailureAfterCommit::RestoreSnapshot
             && upgrade_state.has_single_control_plane(),
@@ -115,6 +115,6 @@ fn cancel(scope: &UpgradeScope, ctx: &ControllerContext) -> Option<String> {
     }
     // An upgrade that a user created is independent of the cluster's spec.
     let desired = Version::parse(&scope.cluster.spec.version)?;
-    (cluster_generation(&scope.upgrade).is_some() && desired < scope.to)
+    (cluster_generation(&scope.upgrade).is_some() && scope.from != scope.to && desired < scope.to)
         .then(|| format!("spec.version of the DevCluster was reverted to {desired}"))
 }

@@ -1,14 +1,13 @@
 //! Runs the preflight: observes the cluster, plans the upgrade, and checks what prevents it.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
     ClusterUpgrade, Condition, DevCluster, DevMachine, HypervisorHost, NodePool, PreflightFinding,
-    UpgradeStrategy,
+    SettingsChange, UpgradeStrategy,
 };
 use seedbed_hypervisor::Hypervisor;
 use seedbed_planner::Observed;
@@ -20,8 +19,9 @@ use seedbed_planner::upgrade::preflight::{
     self, ClusterInspection, GuestInfo, NodeSummary, Operation, PreflightInput, ReleaseAvailability,
 };
 use seedbed_planner::upgrade::version::upgrade_kind;
-use seedbed_planner::upgrade::{Plan, UpgradeTargets, Version, plan};
+use seedbed_planner::upgrade::{Plan, UpgradeTargets, Version, plan, settings_plan};
 
+use super::settings::{self, PlannedChange};
 use super::{Reconciler, checks, guest_info};
 use crate::child::{CachedState, ChildCluster, nodes};
 use crate::error::ReconcileError;
@@ -49,6 +49,7 @@ pub struct PreflightReport {
     pub to: Version,
     /// The plan; none if there is no upgrade path between the versions.
     pub plan: Option<Plan>,
+    pub settings: Option<Box<SettingsChange>>,
     pub findings: Vec<PreflightFinding>,
     /// Whether the cluster already runs the target version, including kubelets: after an upgrade whose record
     /// is lost, or after another one.
@@ -88,6 +89,13 @@ pub async fn run(
         let message = format!("spec.version: found {version:?}, expected for example v1.35.4");
         return not_applicable(ReadySummary::Stalled(Reason::InvalidSpec, message));
     };
+    let planned = match settings::plan(upgrade, &cluster, stored.as_ref().map(|s| &s.allocations), ctx).await
+    {
+        Err(error) if error.is_permanent() => {
+            return not_applicable(ReadySummary::Stalled(Reason::PreflightFailed, error.to_string()));
+        }
+        planned => planned?,
+    };
     let mut is_current = false;
     let unknown = |why: &str| {
         let checks = checks::unknown_results(&upgrade.spec.checks, upgrade.spec.dry_run, why);
@@ -116,17 +124,21 @@ pub async fn run(
         Err(error) => unknown(&error.to_string()),
     };
     let upgradable = load(&cluster, ctx);
-    let soak = upgrade.spec.soak.into();
-    let input =
-        PreflightInput { checks, ..observe(&upgradable, to, soak, (view, inspection), reconciler).await };
+    let input = PreflightInput {
+        checks,
+        rewrites: planned.as_ref().map(|planned| planned.impact.rewrites.clone()),
+        renews_certificates: planned.as_ref().is_some_and(|planned| planned.change.renews_certificates()),
+        ..observe(&upgradable, to, upgrade, (view, inspection), reconciler).await
+    };
     let findings = preflight::check(&input, &upgrade.spec.skip_preflight);
     let from = input.from.known().copied();
     Ok(Some(PreflightOutcome::Report(PreflightReport {
         from,
         to,
-        plan: from.and_then(|from| plan_upgrade(&upgradable, from, to, ctx)),
+        plan: from.and_then(|from| plan_upgrade(&upgradable, from, to, planned.as_ref(), ctx)),
         findings,
-        is_up_to_date: is_current,
+        is_up_to_date: is_current && planned.is_none(),
+        settings: planned.map(|planned| Box::new(planned.change)),
     })))
 }
 
@@ -191,18 +203,28 @@ fn load<'a>(cluster: &'a DevCluster, ctx: &ControllerContext) -> Upgradable<'a> 
 }
 
 /// Plans an upgrade of the cluster; none if there is no upgrade path between the versions.
-pub fn plan_for(cluster: &DevCluster, from: Version, to: Version, ctx: &ControllerContext) -> Option<Plan> {
-    plan_upgrade(&load(cluster, ctx), from, to, ctx)
+pub fn plan_for(
+    cluster: &DevCluster,
+    from: Version,
+    to: Version,
+    planned: Option<&PlannedChange>,
+    ctx: &ControllerContext,
+) -> Option<Plan> {
+    plan_upgrade(&load(cluster, ctx), from, to, planned, ctx)
 }
 
 fn plan_upgrade(
     upgradable: &Upgradable<'_>,
     from: Version,
     to: Version,
+    planned: Option<&PlannedChange>,
     ctx: &ControllerContext,
 ) -> Option<Plan> {
-    let hop = upgrade_kind(from, to).ok()?;
-    Some(plan(hop, from, to, &targets(upgradable, from, to, ctx)))
+    let targets = &targets(upgradable, from, to, ctx);
+    let of_versions = upgrade_kind(from, to).ok().map(|hop| plan(hop, from, to, targets));
+    let Some(PlannedChange { change, impact }) = planned else { return of_versions };
+    let plan = if from == to { settings_plan::same_version(targets) } else { of_versions? };
+    Some(settings_plan::with_settings(plan, change, impact, targets))
 }
 
 fn targets(
@@ -239,14 +261,14 @@ fn etcd_versions(
 async fn observe(
     upgradable: &Upgradable<'_>,
     to: Version,
-    soak: Duration,
+    upgrade: &ClusterUpgrade,
     (view, inspection): (CachedState, ClusterInspection),
     reconciler: &Reconciler,
 ) -> PreflightInput {
     let ctx = &*reconciler.ctx;
     let cluster = upgradable.cluster;
     let HostObservation { release, upgrade_disk, capacity, guests } =
-        observe_host(upgradable, to, reconciler).await;
+        observe_host(&metadata::uid(upgrade), upgradable, to, reconciler).await;
     PreflightInput {
         cluster: metadata::name(cluster),
         host: cluster.host().unwrap_or_default().to_owned(),
@@ -288,8 +310,10 @@ async fn observe(
         inspection,
         guests,
         upgrade_disk,
-        soak,
+        soak: upgrade.spec.soak.into(),
         now: ctx.clock.now(),
+        rewrites: None,
+        renews_certificates: false,
     }
 }
 
@@ -301,7 +325,12 @@ struct HostObservation {
     guests: Vec<(String, Observed<GuestInfo>)>,
 }
 
-async fn observe_host(upgradable: &Upgradable<'_>, to: Version, reconciler: &Reconciler) -> HostObservation {
+async fn observe_host(
+    upgrade: &str,
+    upgradable: &Upgradable<'_>,
+    to: Version,
+    reconciler: &Reconciler,
+) -> HostObservation {
     let ctx = &*reconciler.ctx;
     let (cluster, machines) = (upgradable.cluster, &upgradable.machines);
     let Some(host) = ctx.caches.host_of(cluster) else {
@@ -310,7 +339,7 @@ async fn observe_host(upgradable: &Upgradable<'_>, to: Version, reconciler: &Rec
             release: Observed::unknown(why.clone()),
             upgrade_disk: None,
             capacity: Observed::unknown(why.clone()),
-            guests: guest_info::collect(cluster, machines, Observed::unknown(why), reconciler).await,
+            guests: guest_info::collect(upgrade, cluster, machines, Observed::unknown(why), reconciler).await,
         };
     };
     let hypervisor = ctx.hosts.hypervisor(&host);
@@ -319,7 +348,8 @@ async fn observe_host(upgradable: &Upgradable<'_>, to: Version, reconciler: &Rec
         release,
         upgrade_disk,
         capacity: check_snapshot_capacity(upgradable, &host, hypervisor.as_ref(), ctx).await,
-        guests: guest_info::collect(cluster, machines, Observed::Known(hypervisor), reconciler).await,
+        guests: guest_info::collect(upgrade, cluster, machines, Observed::Known(hypervisor), reconciler)
+            .await,
     }
 }
 

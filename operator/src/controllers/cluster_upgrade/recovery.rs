@@ -51,16 +51,20 @@ pub async fn recover(
             )));
         }
     };
+    // The cluster has the old settings until the end of the upgrade.
+    let planned =
+        super::settings::plan(upgrade, &cluster, stored.as_ref().map(|s| &s.allocations), ctx).await?;
     let progress = recovery::infer_progress(&versions, to);
     Ok(progress
         .and_then(|progress| {
-            let plan = preflight::plan_for(&cluster, progress.from, to, ctx)?;
+            let plan = preflight::plan_for(&cluster, progress.from, to, planned.as_ref(), ctx)?;
             let now = ctx.clock.now();
             let upgrade_state =
                 UpgradeState::recover(metadata::uid(upgrade), plan.steps, progress.committed, now);
             let entry =
                 JournalEntry::new(upgrade, metadata::uid(&cluster), (progress.from, to), upgrade_state);
-            Some(RecoveredState::Active(Box::new(entry)))
+            let settings = planned.map(|planned| Box::new(planned.change));
+            Some(RecoveredState::Active(Box::new(JournalEntry { settings, ..entry })))
         })
         .unwrap_or(RecoveredState::NotStarted))
 }

@@ -120,7 +120,7 @@ impl UpgradeScope {
                     machines.extend(pools.iter().flat_map(|pool| workers(pool, is_rollback, ctx)));
                     (machines, all_at_once)
                 }
-                UpgradePhase::Addons => {
+                UpgradePhase::Addons | UpgradePhase::Encryption => {
                     let mut first = non_empty(control_planes(&all))?;
                     first.truncate(1);
                     (first, 1)

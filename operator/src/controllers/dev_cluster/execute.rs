@@ -17,7 +17,8 @@ use seedbed_planner::names;
 use super::addons::ObservedAddons;
 use super::scope::ClusterScope;
 use super::{
-    addons, etcd_recovery, health_check, lost_allocations, network, observe, orphaned_nodes, upgrades,
+    addons, etcd_recovery, health_check, lost_allocations, network, observe, orphaned_nodes, settings,
+    upgrades,
 };
 use crate::cache::live;
 use crate::cluster_state::argocd_secret::ArgoCdSecret;
@@ -26,7 +27,7 @@ use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
 use crate::reconcile::delete::{delete, delete_if_unchanged};
 use crate::reconcile::{ControllerContext, file_contents, finalizer};
-use crate::resources::cluster::host_ref;
+use crate::resources::cluster::{as_applied, host_ref};
 use crate::resources::{machine, worker_version};
 
 pub async fn execute(
@@ -75,7 +76,15 @@ pub async fn execute(
         Effect::PersistInitialized => persist_initialized(scope, ctx).await,
         Effect::WriteKubeconfig => ctx.cluster_state.write_kubeconfig(cluster, scope.stored.as_ref()).await,
         Effect::ChangeAddons(change) => addons::execute(change, addons, scope, ctx).await,
-        Effect::CreateUpgrade(name, version) => upgrades::create(&name, version, cluster, ctx).await,
+        Effect::CreateUpgrade(name, version) => {
+            upgrades::create(&upgrades::to_version(&name, version, cluster), ctx).await
+        }
+        Effect::CreateSettingsUpgrade(new) => {
+            upgrades::create(&upgrades::to_settings(new, cluster), ctx).await
+        }
+        Effect::RecordSettings => {
+            ctx.cluster_state.record_settings(cluster, &settings::first(scope, ctx).await?).await
+        }
         Effect::DeleteUpgrades(names) => upgrades::delete(&names, cluster, ctx).await,
         Effect::DeleteMachines => {
             for machine in scope.machines.iter().filter(|m| m.metadata.deletion_timestamp.is_none()) {
@@ -113,7 +122,8 @@ async fn persist_initialized(scope: &ClusterScope, ctx: &ControllerContext) -> R
     let Some(stored) = &scope.stored else {
         return Ok(());
     };
-    let allocations = Allocations { initialized: true, ..stored.allocations.clone() };
+    let settings = Some(Box::new(settings::first(scope, ctx).await?));
+    let allocations = Allocations { initialized: true, settings, ..stored.allocations.clone() };
     ctx.cluster_state.write_allocations(&scope.cluster, stored, &allocations).await
 }
 
@@ -159,7 +169,7 @@ async fn create_control_plane(
     let name = names::control_plane(&metadata::name(cluster), index);
     let contents = file_contents::read(cluster, None, ctx).await?.contents;
     let contents = contents.map_err(|missing| ReconcileError::step(StepKind::Render, missing))?;
-    let mut template = cluster.spec.clone();
+    let mut template = as_applied(cluster.clone(), scope.allocations()).spec;
     if template.version != version {
         // `releaseRef` belongs to the version that an upgrade has yet to install.
         (template.version, template.release_ref) = (version.to_owned(), None);
@@ -172,12 +182,12 @@ async fn create_control_plane(
         version: version.to_owned(),
         release_ref: ctx.caches.release_ref(cluster, version),
         source: None,
-        machine: cluster.spec.control_plane.machine.clone(),
+        machine: template.control_plane.machine.clone(),
         template_hash: machine_template::control_plane_hash(&template, &contents),
         power_state: DesiredPowerState::default(),
         network: NetworkConnection::default(),
     };
-    let annotations = Template { cluster: &template, pool: None, contents: &contents }.annotations();
+    let annotations = Template { cluster: &template, pool: None, contents: &contents }.all_annotations();
     let machine = machine::new(cluster, None, index, spec, annotations);
     let api = Api::<DevMachine>::namespaced(ctx.client.clone(), &metadata::namespace(cluster));
     match api.create(&PostParams::default(), &machine).await {

@@ -125,6 +125,7 @@ fn with_reserved_addresses(
             bridge: names::bridge(&uid),
             machines: BTreeMap::new(),
             initialized: may_have_data(cluster, machines),
+            settings: None,
         },
         (None, None) => {
             return Err(format!(

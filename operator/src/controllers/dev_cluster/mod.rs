@@ -15,6 +15,7 @@ mod orphaned_nodes;
 mod placement;
 mod pod_problems;
 mod scope;
+mod settings;
 mod status;
 mod upgrades;
 mod validation;
@@ -160,6 +161,10 @@ async fn reconcile_normal(
     }
     let mut interval =
         requeue_after(&decision, cluster::Effect::completes_asynchronously, &*ctx.random).min(due);
+    if let Some(settings) = observed.settings.as_ref().filter(|settings| settings.until_renewal.is_positive())
+    {
+        interval = interval.min(settings.until_renewal.unsigned_abs());
+    }
     if addons::is_working(&addons) {
         interval = interval.min(ADDON_POLL_INTERVAL);
     }

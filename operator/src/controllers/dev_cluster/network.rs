@@ -157,6 +157,7 @@ pub async fn allocate(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(
         machines: BTreeMap::new(),
         initialized: false,
         recovery: None,
+        settings: scope.source().and_then(|source| source.contents.settings.clone()),
         inherited: scope
             .source()
             .into_iter()

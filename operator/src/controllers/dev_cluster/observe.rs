@@ -10,7 +10,8 @@ use seedbed_planner::{Observed, local_volumes, machine_template, names};
 use super::addons::ObservedAddons;
 use super::scope::ClusterScope;
 use super::{
-    addons, etcd_recovery, health_check, lost_allocations, network, orphaned_nodes, upgrades, validation,
+    addons, etcd_recovery, health_check, lost_allocations, network, orphaned_nodes, settings, upgrades,
+    validation,
 };
 use crate::cache::live;
 use crate::cluster_state::access::api_server_address;
@@ -44,7 +45,7 @@ pub async fn observe(
     };
     let is_up_to_date = |machine: &DevMachine| match &files.contents {
         Ok(contents) if initialized => {
-            Template { cluster: &scope.cluster.spec, pool: None, contents }.matches(machine)
+            Template { cluster: &scope.cluster.spec, pool: None, contents }.has_commands(machine)
         }
         // A new machine would get the same disks.
         Ok(_) if machine.spec.source.is_some() => true,
@@ -127,6 +128,12 @@ pub async fn observe(
         preflight_failed: upgrades::has_failed_preflight(&scope.cluster, ctx),
         upgrading: ctx.caches.active_upgrade(&scope.cluster).is_some(),
         versions: upgrades::observe(scope, ctx),
+        lacks_settings: initialized && scope.allocations().is_some_and(|stored| stored.settings.is_none()),
+        settings: files
+            .contents
+            .as_ref()
+            .ok()
+            .and_then(|contents| settings::observe(scope, contents, ctx.clock.now())),
         // The schema allows no negative limit.
         upgrade_history_limit: usize::try_from(scope.cluster.spec.upgrade_history_limit)
             .unwrap_or(usize::MAX),

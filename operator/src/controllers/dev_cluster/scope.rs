@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use seedbed_crds::{DevCluster, DevMachine, HypervisorHost, NodePool};
+use seedbed_crds::{ClusterSettings, DevCluster, DevMachine, HypervisorHost, NodePool};
 use seedbed_hypervisor::{Hypervisor, Owner};
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::decision::Wait;
@@ -19,7 +19,7 @@ use crate::kube_ext::metadata;
 use crate::reconcile::snapshots::{self, Source};
 use crate::reconcile::{ControllerContext, local_volumes};
 use crate::render::ClusterConfig;
-use crate::resources::cluster::{has_addons, is_initialized};
+use crate::resources::cluster::{applied_settings, has_addons, is_initialized};
 use crate::resources::{machine, timing_profile, upgrade};
 
 /// A cluster with the objects that it references.
@@ -40,6 +40,8 @@ pub struct ClusterScope {
     pub source: Option<Result<Source, Wait>>,
     /// How to approve its upgrade, while that waits for it.
     pub missing_approval: Option<String>,
+    /// Why its upgrades were rolled back or are stalled, by their names.
+    pub upgrade_problems: Vec<(String, String)>,
     /// The volumes on its nodes. They are read only if a machine may have to be created or deleted.
     pub volumes: Observed<LocalVolumes>,
     /// The client of its own API; none before it has an address and keys, or if these are unusable.
@@ -71,6 +73,10 @@ impl ClusterScope {
     /// Returns the allocations without their stored object.
     pub fn allocations(&self) -> Option<&Allocations> {
         self.stored.as_ref().map(|stored| &stored.allocations)
+    }
+
+    pub fn applied_settings(&self) -> Option<&ClusterSettings> {
+        applied_settings(&self.cluster, self.allocations())
     }
 
     pub fn source(&self) -> Option<&Source> {
@@ -165,6 +171,11 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
     };
     let find = |namespace: &str, name: &str| ctx.caches.cluster(namespace, name);
     let mut scope = ClusterScope {
+        upgrade_problems: ctx
+            .caches
+            .upgrades_of(&metadata::namespace(&cluster), &metadata::name(&cluster))
+            .filter_map(|found| Some((metadata::name(&found), upgrade::problem(&found)?)))
+            .collect(),
         peers: host.as_ref().map(|(host, _)| peers::decide(&cluster, host, find)).unwrap_or_default(),
         source,
         missing_approval: waiting.and_then(|waiting| upgrade::missing_approval(&waiting, &cluster)),

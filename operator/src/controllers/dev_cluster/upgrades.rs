@@ -1,15 +1,17 @@
-//! Creates and deletes the upgrades that bring a cluster to `spec.version`.
+//! Creates and deletes the upgrades that bring a cluster to the version and the settings of its spec.
 
 use jiff::SignedDuration;
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
-    ClusterUpgrade, ClusterUpgradeSpec, DevCluster, LocalReference, OnFailureAfterCommit, default_soak,
+    Approval, ClusterUpgrade, ClusterUpgradeSpec, DevCluster, LocalReference, OnFailureAfterCommit,
+    default_soak,
 };
 use seedbed_planner::Observed;
-use seedbed_planner::names::{GENERATION_ANNOTATION, RESTORED_ANNOTATION};
+use seedbed_planner::names::{FOR_SETTINGS_ANNOTATION, GENERATION_ANNOTATION, RESTORED_ANNOTATION};
 use seedbed_planner::upgrade::Version;
+use seedbed_planner::upgrade::settings_target::NewUpgrade;
 use seedbed_planner::upgrade::version_target::{Upgrade, VersionObservation};
 
 use super::scope::ClusterScope;
@@ -22,6 +24,7 @@ use crate::resources::upgrade;
 
 /// Interval at which the watch refreshes the version of an API server.
 const VERSION_REFRESH_INTERVAL: SignedDuration = SignedDuration::from_mins(3);
+const SETTINGS_SOAK: std::time::Duration = std::time::Duration::from_mins(1);
 
 /// Returns none before the control plane is initialized.
 pub fn observe(scope: &ClusterScope, ctx: &ControllerContext) -> Option<VersionObservation> {
@@ -90,6 +93,7 @@ fn upgrades(scope: &ClusterScope, ctx: &ControllerContext) -> Vec<Upgrade> {
                 name: upgrade.name_any(),
                 to: Version::parse(&upgrade.spec.version)?,
                 generation: upgrade::cluster_generation(upgrade),
+                settings: upgrade.annotations().get(FOR_SETTINGS_ANNOTATION).cloned(),
                 started,
                 outcome,
                 recently_completed: finished_at
@@ -99,18 +103,15 @@ fn upgrades(scope: &ClusterScope, ctx: &ControllerContext) -> Vec<Upgrade> {
         .collect()
 }
 
-pub async fn create(
-    name: &str,
-    version: Version,
-    cluster: &DevCluster,
-    ctx: &ControllerContext,
-) -> Result<(), ReconcileError> {
+pub fn to_version(name: &str, version: Version, cluster: &DevCluster) -> ClusterUpgrade {
     let spec = ClusterUpgradeSpec {
         cluster_ref: LocalReference { name: metadata::name(cluster) },
         version: version.to_string(),
         dry_run: false,
         cancel: false,
-        soak: default_soak(),
+        edit: serde_json::Map::new(),
+        renew_certificates: false,
+        soak: cluster.spec.upgrade.soak.unwrap_or_else(default_soak),
         on_failure_after_commit: OnFailureAfterCommit::Stall,
         checks: Vec::new(),
         // `spec.upgrade` of the cluster decides, so that its changes apply to existing upgrades too.
@@ -128,8 +129,23 @@ pub async fn create(
         owner_references: metadata::owner_reference(cluster).map(|owner| vec![owner]),
         ..upgrade.metadata
     };
-    let api = Api::<ClusterUpgrade>::namespaced(ctx.client.clone(), &metadata::namespace(cluster));
-    match api.create(&PostParams::default(), &upgrade).await {
+    upgrade
+}
+
+pub fn to_settings(new: NewUpgrade, cluster: &DevCluster) -> ClusterUpgrade {
+    let mut upgrade = to_version(&new.name, new.version, cluster);
+    upgrade.annotations_mut().insert(FOR_SETTINGS_ANNOTATION.to_owned(), new.settings);
+    upgrade.spec.renew_certificates = new.is_renewal;
+    upgrade.spec.soak = cluster.spec.upgrade.soak.unwrap_or_else(|| SETTINGS_SOAK.into());
+    // The cluster's policy approves versions. Settings can be changed back at any time.
+    upgrade.spec.approval = Some(Approval::Automatic);
+    upgrade
+}
+
+pub async fn create(upgrade: &ClusterUpgrade, ctx: &ControllerContext) -> Result<(), ReconcileError> {
+    let name = upgrade.name_any();
+    let api = Api::<ClusterUpgrade>::namespaced(ctx.client.clone(), &metadata::namespace(upgrade));
+    match api.create(&PostParams::default(), upgrade).await {
         Ok(_) => Ok(()),
         // The cache may lack an existing upgrade, or a user created one with this name.
         Err(error) => Err(ReconcileError::api(format!("ClusterUpgrade {name}: create"), error)),

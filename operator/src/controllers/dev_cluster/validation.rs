@@ -6,6 +6,7 @@ use ipnet::Ipv4Net;
 use kube::ResourceExt;
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{DevCluster, DevClusterSpec, HypervisorHost, LocalReference};
+use seedbed_kubeadm::config::Conflict;
 use seedbed_planner::cluster::SpecError;
 use seedbed_planner::placement::admits_namespace;
 use seedbed_planner::{ipam, names};
@@ -46,7 +47,7 @@ pub async fn validate(
         };
         return problem(Reason::HostNotFound, message);
     };
-    // Patches and the endpoint cannot be changed once the cluster runs, so an error would stop it for good.
+    // What a cluster already runs with is no error, which would stop it.
     let is_running = is_initialized(&scope.cluster, scope.allocations());
     let mut warnings = Vec::from_iter(files.warning.clone());
     match other_host_in_spec(spec, host) {
@@ -91,24 +92,42 @@ pub async fn validate(
     if let Some((reason, message)) = validate_cidrs(scope, host, &config, ctx).await? {
         return problem(reason, message);
     }
-    if let Err(message) = &files.contents {
-        return problem(Reason::SecretNotFound, message.clone());
-    }
-    for conflict in conflicts {
-        let is_tolerated = match conflict.needs_single_control_plane {
-            true if scope.desired_control_planes() == 1 => continue,
-            true => is_running && scope.control_planes().len() > 1,
-            false => is_running,
-        };
-        if !is_tolerated {
-            return problem(Reason::InvalidPatch, conflict.to_string());
-        }
-        warnings.push(conflict.to_string());
+    let contents = match &files.contents {
+        Ok(contents) => contents,
+        Err(message) => return problem(Reason::SecretNotFound, message.clone()),
+    };
+    match super::settings::problem(scope, &config, contents)
+        .map_or_else(|| tolerate(conflicts, scope, &config), Err)
+    {
+        Ok(tolerated) => warnings.extend(tolerated),
+        Err(message) => return problem(Reason::InvalidPatch, message),
     }
     match endpoint_conflict(&scope.cluster, &ctx.caches) {
         Some(message) if !is_running => problem(Reason::NameConflict, message),
         conflict => Ok(Ok(warnings.into_iter().chain(conflict).collect())),
     }
+}
+
+/// Returns the conflicts that the cluster already runs with, or fails with a new one.
+fn tolerate(
+    conflicts: Vec<Conflict>,
+    scope: &ClusterScope,
+    config: &ClusterConfig,
+) -> Result<Vec<String>, String> {
+    let runs_with = |conflict: &Conflict| match scope.applied_settings() {
+        Some(applied) => config.with(applied).check().is_ok_and(|old| old.contains(conflict)),
+        None => is_initialized(&scope.cluster, scope.allocations()),
+    };
+    let harmful = conflicts
+        .into_iter()
+        .filter(|conflict| !conflict.needs_single_control_plane || scope.desired_control_planes() > 1);
+    harmful
+        .map(|conflict| {
+            let is_old = runs_with(&conflict)
+                && (!conflict.needs_single_control_plane || scope.control_planes().len() > 1);
+            if is_old { Ok(conflict.to_string()) } else { Err(conflict.to_string()) }
+        })
+        .collect()
 }
 
 /// Returns the problem if the spec asks for another host than the one that the cluster is on.

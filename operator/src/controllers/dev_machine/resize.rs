@@ -1,4 +1,4 @@
-//! Observes how far a machine is on its way to the processors and the memory that its pool has given it.
+//! Observes how far a machine is on its way to the processors and the memory that its pool or an upgrade has given it.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
@@ -34,9 +34,10 @@ pub async fn observe(
 ) -> Option<Resize> {
     machine::resized_to(&scope.machine).filter(|size| *size != size_of(domain))?;
     let Some((_, end)) = scope.drain_period().filter(|_| domain.power == PowerState::Running) else {
-        // An upgrade that started in the meantime drains nodes too.
-        let must_wait =
-            domain.power != PowerState::Off && ctx.caches.active_upgrade(&scope.cluster).is_some();
+        // An upgrade that started in the meantime drains nodes too. Control planes are resized by their upgrade.
+        let must_wait = scope.machine.spec.pool_ref.is_some()
+            && domain.power != PowerState::Off
+            && ctx.caches.active_upgrade(&scope.cluster).is_some();
         return (!must_wait).then_some(Resize::NotStarted);
     };
     Some(match &scope.child {

@@ -23,7 +23,7 @@ use crate::hosts::guest::guest_of;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::render::ClusterConfig;
-use crate::resources::cluster::{hibernation_stage, is_initialized};
+use crate::resources::cluster::{as_applied, hibernation_stage, is_initialized};
 use crate::resources::machine::check_format;
 use crate::resources::{restore, timing_profile};
 
@@ -121,7 +121,7 @@ impl MachineScope {
     }
 
     pub fn files(&self) -> impl Iterator<Item = &NodeFile> {
-        self.cluster.spec.files.iter().chain(self.pool.iter().flat_map(|pool| &pool.spec.files))
+        self.cluster.spec.files_of(self.pool.as_ref().map(|pool| &pool.spec))
     }
 
     /// Returns true if its kubelet may ask the cluster for its serving certificate.
@@ -215,6 +215,7 @@ pub async fn load(
     let mut child_error = "the address of the API server is unknown".to_owned();
     let stored = ctx.cluster_state.allocations(&cluster).await;
     let stored = unless_permanent(stored, &mut child_error)?;
+    let cluster = as_applied(cluster, stored.as_ref().map(|stored| &stored.allocations));
     let config = ClusterConfig::new(&cluster, timing_profile::for_cluster(&cluster, &host), &host.spec)
         .map_err(|e| ReconcileError::step(StepKind::Render, e))?;
     let child = ctx.child_clients.client_for(&cluster, stored.as_ref()).await;

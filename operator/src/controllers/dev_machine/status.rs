@@ -426,7 +426,7 @@ mod tests {
         };
         let mut deleting = machine();
         deleting.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
-        assert_phases([
+        assert_phases(vec![
             ("creating", reconciled(machine(), &Decision::Run(Effect::DefineDomain)), Kstatus::InProgress),
             ("joining", waiting(Reason::WaitingForControlPlane, false, false), Kstatus::InProgress),
             ("ready", reconciled(machine(), &Decision::Done), Kstatus::Current),

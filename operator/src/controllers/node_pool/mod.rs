@@ -33,6 +33,7 @@ use crate::reconcile::delete::delete;
 use crate::reconcile::runner::run_controller;
 use crate::reconcile::write_status::write_status;
 use crate::reconcile::{ControllerContext, file_contents, finalizer, local_volumes};
+use crate::resources::cluster::{applied_settings, as_applied};
 use crate::resources::deletion::blocked_machine;
 use crate::resources::machine;
 use crate::runtime::ttl_cache::TtlCache;
@@ -145,7 +146,7 @@ impl Reconciler {
             effect::execute(describe(&pool), Effect::AddFinalizer, work).await?;
             return Ok(Action::requeue(Duration::ZERO));
         }
-        let cluster = ctx.caches.cluster(&namespace, &pool.spec.cluster_ref.name);
+        let cluster = cluster_of(&pool, ctx).await?;
         let machines = ctx.caches.machines_of_pool(&pool);
         let skewed = match &cluster {
             Some(cluster) => version_skew::machines_with_version_skew(&pool, cluster, &machines, ctx).await?,
@@ -214,6 +215,23 @@ impl Reconciler {
         let interval = jitter(&*ctx.random, interval);
         Ok(Action::requeue(postponed.map_or(interval, |postponed| postponed.min(interval))))
     }
+}
+
+/// Returns the pool's cluster with the settings that it runs with.
+async fn cluster_of(pool: &NodePool, ctx: &ControllerContext) -> Result<Option<DevCluster>, ReconcileError> {
+    let Some(cluster) = ctx.caches.cluster(&metadata::namespace(pool), &pool.spec.cluster_ref.name) else {
+        return Ok(None);
+    };
+    if applied_settings(&cluster, None).is_some() {
+        return Ok(Some(as_applied(cluster, None)));
+    }
+    // The cluster reports unusable allocations.
+    let stored = ctx
+        .cluster_state
+        .allocations(&cluster)
+        .await
+        .or_else(|error| if error.is_permanent() { Ok(None) } else { Err(error) })?;
+    Ok(Some(as_applied(cluster, stored.as_ref().map(|stored| &stored.allocations))))
 }
 
 /// Publishes that machines could not be created or deleted, and returns the summary for the status; none for a conflict.

@@ -9,6 +9,7 @@ mod prepare;
 mod restore;
 mod rollback;
 mod script;
+mod settings;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,7 +71,12 @@ impl SimulatedMachines {
             UpgradeJob::RollbackPreload => {
                 self.continue_after(run, self.timing().snapshot, Self::roll_back_preload);
             }
-            UpgradeJob::RollbackControlPlane => self.roll_back_control_plane(run),
+            UpgradeJob::Reconfigure | UpgradeJob::RewriteSecrets => {
+                self.continue_after(run, self.timing().snapshot, Self::reconfigure);
+            }
+            UpgradeJob::RollbackControlPlane | UpgradeJob::RollbackReconfigure => {
+                self.roll_back_control_plane(run);
+            }
             UpgradeJob::RollbackKubelet => {
                 self.continue_after(run, self.timing().kubelet, Self::roll_back_kubelet);
             }

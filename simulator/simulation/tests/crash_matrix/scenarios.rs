@@ -567,3 +567,18 @@ async fn kept_snapshot(run: &mut ScenarioRun) {
     }
     run.until("no snapshot", async |env| env.list("ClusterSnapshot").is_empty()).await;
 }
+
+/// The control plane gets more memory and an encryption key.
+pub const SETTINGS: Scenario =
+    Scenario { name: "settings", prepare: |_| {}, perform: |run| settings(run).boxed_local() };
+
+async fn settings(run: &mut ScenarioRun) {
+    create(run).await;
+    let edit = json!({"controlPlane": {"machine": {"memory": "4Gi"}}, "apiServer": {"encryptionAtRest": {}}});
+    patch_spec(run, "DevCluster", "demo", &edit);
+    run.until("the change", async |env| {
+        phase(env, "demo-settings") == "Done" && has_no_finalizers(env, "demo-settings")
+    })
+    .await;
+    until_ready(run, 2).await;
+}

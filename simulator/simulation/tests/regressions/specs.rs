@@ -90,7 +90,7 @@ async fn nodes_join_through_the_name_of_the_api_server() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn changed_secret_replaces_workers_and_reports_control_planes() {
+async fn changed_secret_reaches_all_nodes_and_changed_commands_report_control_planes() {
     let env = environment();
     let _operator = env.start_operator();
     env.create(json!({"kind": "Secret", "metadata": {"name": "token"}, "data": {"value": "b2xk"}})).unwrap();
@@ -109,6 +109,13 @@ async fn changed_secret_replaces_workers_and_reports_control_planes() {
     patch(&env, "Secret", "token", &json!({"data": {"value": "bmV3"}}));
     until(&env, "replaced", async |env| has_node(env, "demo-workers-1") && !has_node(env, "demo-workers-0"))
         .await;
+    until(&env, "the control plane has it", async |env| {
+        seedbed_simulation::harness::phase(env, "demo-settings") == "Done" && up_to_date(env).0 == "True"
+    })
+    .await;
+
+    env.patch_spec("DevCluster", "demo", &json!({"preKubeadmCommands": ["true"]})).unwrap();
+    until(&env, "outdated", async |env| up_to_date(env).1 == "ControlPlaneOutdated").await;
     let (status, _, message) = up_to_date(&env);
     assert!(
         status == "False" && message.contains("demo-cp-0: set spec.controlPlane.replicas to 3"),

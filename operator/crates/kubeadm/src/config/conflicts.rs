@@ -62,17 +62,23 @@ const ETCD_IDENTITY: [&str; 13] = [
     "wal-dir",
 ];
 
-/// Returns the conflicts of a patched `ClusterConfiguration`.
-pub(super) fn find(configuration: &Value) -> Vec<Conflict> {
+/// Returns the conflicts of a patched `ClusterConfiguration`. `of_fields` returns the arguments that the spec gives to a component.
+pub(super) fn find(
+    configuration: &Value,
+    of_fields: impl Fn(&str) -> Vec<(&'static str, String)>,
+) -> Vec<Conflict> {
     let mut found = Vec::new();
     for (component, mounts) in COMPONENTS {
         let fields = component.split('.').fold(configuration, |parent, name| &parent[name]);
         let own = entries(&fields["extraVolumes"]).filter_map(|volume| volume["mountPath"].as_str());
         let mounts: Vec<&str> = mounts.concat().into_iter().chain(own).collect();
+        let of_fields = of_fields(component);
         for argument in entries(&fields["extraArgs"]) {
             let [name, value] = ["name", "value"].map(|field| argument[field].as_str().unwrap_or_default());
             let needs_single_control_plane = name == "leader-elect";
-            let problem = broken_dependency(component, name, value).map(str::to_owned);
+            let is_replaced = of_fields.iter().any(|(own, of_field)| *own == name && of_field != value);
+            let replaced = is_replaced.then_some("spec.featureGates or spec.apiServer sets that argument too: use either the field or the patch");
+            let problem = replaced.or_else(|| broken_dependency(component, name, value)).map(str::to_owned);
             found.extend(problem.or_else(|| missing_mount(component, name, value, &mounts)).map(|problem| {
                 let (name, value) = (name.to_owned(), value.to_owned());
                 Conflict { component, name, value, problem, needs_single_control_plane }
@@ -107,7 +113,15 @@ fn broken_dependency(component: &str, name: &str, value: &str) -> Option<&'stati
             "nodes join with bootstrap tokens: remove the argument"
         }
         ("apiServer", "anonymous-auth") if is_false => {
-            "the kubelet's probes are anonymous, so it would restart the API server forever: allow only /livez and /readyz in the field anonymous of an authentication-config instead"
+            "the kubelet's probes are anonymous, so it would restart the API server forever: allow only /livez and /readyz in the field anonymous of an authentication-config instead (KEP-4633)"
+        }
+        ("apiServer", "authorization-mode") if !has("RBAC") && !has("AlwaysAllow") => {
+            "only RBAC allows the kubelet's probes: keep it, as in Node,RBAC,Webhook"
+        }
+        ("controllerManager" | "scheduler", "secure-port")
+            if value != if component == "scheduler" { "10259" } else { "10257" } =>
+        {
+            "the kubelet's probes keep the default port: remove the argument; bind-address=0.0.0.0 lets others reach that port"
         }
         ("etcd.local", "listen-metrics-urls") if !value.split(',').any(is_plain_url) => {
             "failover and upgrades check etcd there without a certificate: add a URL such as http://0.0.0.0:2381"
@@ -168,7 +182,7 @@ mod tests {
         let volumes = json!([{"mountPath": "/etc/own"}]);
         let fields = json!({"extraArgs": [{"name": name, "value": value}], "extraVolumes": volumes});
         let configuration = component.rsplit('.').fold(fields, |inner, name| json!({name: inner}));
-        find(&configuration).iter().map(ToString::to_string).collect()
+        find(&configuration, |_| Vec::new()).iter().map(ToString::to_string).collect()
     }
 
     #[rstest]

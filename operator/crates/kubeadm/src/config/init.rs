@@ -11,6 +11,7 @@ use super::{
     static_pod_patches,
 };
 use crate::{
+    api_server,
     config::common::{extra_args, kubelet_configuration, node_registration, timeouts},
     patch::PatchError,
     timing::SettingTarget,
@@ -55,11 +56,17 @@ pub(super) fn documents(
         let value = apply_patches(document, with_type_meta(document, fields), patches)?;
         Ok((document, value))
     };
+    let with_gates = |mut fields: Value| {
+        if !cluster.feature_gates.is_empty() {
+            fields["featureGates"] = json!(cluster.feature_gates);
+        }
+        fields
+    };
     Ok([
         render(KubeadmDocument::InitConfiguration, init_configuration(cluster, node, token, timing))?,
         render(KubeadmDocument::ClusterConfiguration, cluster_configuration(cluster, timing))?,
-        render(KubeadmDocument::KubeletConfiguration, kubelet_configuration(timing))?,
-        render(KubeadmDocument::KubeProxyConfiguration, kube_proxy_configuration(cluster))?,
+        render(KubeadmDocument::KubeletConfiguration, with_gates(kubelet_configuration(timing)))?,
+        render(KubeadmDocument::KubeProxyConfiguration, with_gates(kube_proxy_configuration(cluster)))?,
     ])
 }
 
@@ -103,7 +110,7 @@ fn cluster_configuration(cluster: &ClusterInput, timing: TimingProfile) -> Value
         "controlPlaneEndpoint": cluster.endpoint.authority(),
         // Generating an RSA key takes minutes on emulated processors.
         "encryptionAlgorithm": "ECDSA-P256",
-        // Nothing renews the certificates of the control plane. They are valid as long as the CAs.
+        // A cluster that hibernates cannot renew its certificates, so they are valid as long as the CAs.
         "certificateValidityPeriod": "87600h0m0s",
         "networking": {
             "podSubnet": cluster.pod_cidr,
@@ -117,9 +124,18 @@ fn cluster_configuration(cluster: &ClusterInput, timing: TimingProfile) -> Value
         ("scheduler", SettingTarget::SchedulerArgument.settings(timing).collect()),
     ];
     for (name, settings) in components {
+        let of_fields = arguments_of_fields(cluster, name);
+        let settings = settings
+            .into_iter()
+            .chain(of_fields.iter().map(|(name, value)| (*name, value.as_str())))
+            .collect();
         if let Some(fields) = component(settings, timing) {
             document[name] = fields;
         }
+    }
+    let volumes = api_server::volumes(&cluster.api_server);
+    if !volumes.is_empty() {
+        document["apiServer"]["extraVolumes"] = volumes.into();
     }
     let sans = dedup(&cluster.cert_sans);
     if !sans.is_empty() {
@@ -134,6 +150,16 @@ fn cluster_configuration(cluster: &ClusterInput, timing: TimingProfile) -> Value
         document["etcd"] = json!({"local": local});
     }
     document
+}
+
+/// Returns the arguments that the fields of the spec give to a component of the `ClusterConfiguration`.
+pub(super) fn arguments_of_fields(cluster: &ClusterInput, component: &str) -> Vec<(&'static str, String)> {
+    let gates = Vec::from_iter(api_server::switches("feature-gates", &cluster.feature_gates));
+    match component {
+        "apiServer" => [gates, api_server::arguments(&cluster.api_server)].concat(),
+        "controllerManager" | "scheduler" => gates,
+        _ => Vec::new(),
+    }
 }
 
 fn kube_proxy_configuration(cluster: &ClusterInput) -> Value {

@@ -1,9 +1,10 @@
 //! Input for the kubeadm configuration.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ipnet::Ipv4Net;
-use seedbed_crds::{KubeadmPatch, NodeTaint, TimingProfile};
+use seedbed_crds::{ApiServer, KubeadmPatch, NodeTaint, TimingProfile};
 use seedbed_pki::token::BootstrapToken;
 
 /// The address at which nodes reach the API server.
@@ -44,6 +45,9 @@ pub struct ClusterInput {
     pub dns_domain: String,
     /// Subject alternative names for the API server's certificate, in addition to those that kubeadm adds.
     pub cert_sans: Vec<String>,
+    /// The other settings of the API server.
+    pub api_server: ApiServer,
+    pub feature_gates: BTreeMap<String, bool>,
     /// Whether kube-controller-manager allocates pod CIDRs to nodes. False with the `Bridge` network, in which the address
     /// of a node determines its pod CIDR (see [`crate::cni`]).
     pub allocate_node_cidrs: bool,

@@ -15,6 +15,7 @@ mod documents;
 mod init;
 mod input;
 mod join;
+mod shared;
 mod static_pod_patches;
 
 pub(crate) use common::timeouts;
@@ -25,6 +26,7 @@ pub use join::render_join;
 use seedbed_crds::{KubeadmDocument, KubeadmPatch, TimingProfile};
 use seedbed_guest_agent::GuestFile;
 use seedbed_pki::yaml::RenderError;
+pub use shared::SharedDocuments;
 
 use crate::patch::PatchError;
 
@@ -83,7 +85,21 @@ pub fn check_patches(
     let node = placeholder_node();
     let documents = init::documents(cluster, &node, None, timing, patches)?;
     join::join_configuration(&node, timing, patches, &[])?;
-    Ok(documents.iter().flat_map(|(_, document)| conflicts::find(document)).collect())
+    Ok(documents
+        .iter()
+        .flat_map(|(_, document)| conflicts::find(document, |name| init::arguments_of_fields(cluster, name)))
+        .collect())
+}
+
+/// Returns the documents that kubeadm stores in the cluster.
+pub fn shared_documents(
+    cluster: &ClusterInput,
+    timing: TimingProfile,
+    patches: &[KubeadmPatch],
+) -> Result<SharedDocuments, ConfigError> {
+    let [_, (_, cluster), (_, kubelet), (_, proxy)] =
+        init::documents(cluster, &placeholder_node(), None, timing, patches)?;
+    Ok(SharedDocuments { cluster, kubelet, proxy })
 }
 
 /// Returns true if valid patches can make a kubelet request its serving certificate from the cluster.

@@ -10,7 +10,7 @@
 
 mod init_phases;
 mod pki_files;
-mod services;
+pub(crate) mod services;
 
 use std::{
     fmt,

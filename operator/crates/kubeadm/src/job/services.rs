@@ -25,7 +25,7 @@ const SERVICES: [(&str, &str); 8] = [
 
 /// Returns the arguments of the calls of `systemctl` that make services read the files. The last one starts or restarts containerd, which may not run
 /// yet: the guest agent starts early in the boot.
-pub(super) fn commands(files: &[GuestFile]) -> Vec<String> {
+pub(crate) fn commands(files: &[GuestFile]) -> Vec<String> {
     let has = |start: &str| files.iter().any(|file| file.path.starts_with(start));
     let has_unit = |service: &str| has(&format!("/etc/systemd/system/{service}.service"));
     // Settings of systemd itself, such as the default environment and limits of services.
@@ -56,7 +56,7 @@ pub(super) fn commands(files: &[GuestFile]) -> Vec<String> {
 }
 
 /// Returns the paths of the certificate authorities among the files.
-pub(super) fn authorities(files: &[GuestFile]) -> Vec<String> {
+pub(crate) fn authorities(files: &[GuestFile]) -> Vec<String> {
     let is_authority =
         |path: &Path| path.starts_with(TRUSTED_CAS_DIR) && path.extension() == Some("crt".as_ref());
     files.iter().map(|file| file.path.clone()).filter(|path| is_authority(Path::new(path))).collect()

@@ -56,7 +56,7 @@ try_without_emulation() {
     case $argument in --emulated-version=*) ;; *) command+=("$argument") ;; esac
   done <"/proc/$pid/cmdline"
   output=$(chroot "/proc/$pid/root" "${command[@]}" --version 2>&1) ||
-    fail "$1 $to rejects its settings when it does not emulate $emulated: $(error_of "$output"); correct its extraArgs in the cluster with \`kubectl --namespace kube-system edit configmap kubeadm-config\`"
+    fail "$1 $to rejects its settings when it does not emulate $emulated: $(error_of "$output"); correct them in the spec of the DevCluster"
 }
 if [ "$job" = control-plane ] && [ -n "$emulated" ]; then
   echo 'seedbed: phase settings'

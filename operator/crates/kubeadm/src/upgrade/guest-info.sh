@@ -23,4 +23,16 @@ get() { timeout 10 bash -c 'exec 3<>"$1" && printf "GET %s HTTP/1.0\r\n\r\n" "$0
 # The response does not end with a newline.
 echo "etcd health $(get /health)"
 get /metrics | sed -nE 's/^(etcd_server_quota_backend_bytes|etcd_mvcc_db_total_size_in_bytes) /etcd metric \1 /p'
+# Each manifest, and what kubeadm would write instead.
+scratch=$(mktemp -d /run/seedbed-manifests.XXXXXX) || exit
+trap 'rm -rf -- "$scratch"' EXIT
+# shellcheck disable=SC2094 # the errors are read after they were written
+if kubectl --kubeconfig /etc/kubernetes/admin.conf --cache-dir "$scratch" --namespace kube-system get configmap kubeadm-config \
+  --request-timeout 20s -o 'jsonpath={.data.ClusterConfiguration}' >"$scratch/stored" && write_manifests "$scratch/copy" "$scratch/stored"; then
+  for name in etcd kube-apiserver kube-controller-manager kube-scheduler; do
+    echo "manifest $name $(base64 --wrap=0 "/etc/kubernetes/manifests/$name.yaml") $(base64 --wrap=0 "$scratch/copy/manifests/$name.yaml")"
+  done
+else
+  echo "no manifests $(grep -v stack "$scratch/errors" | tail -n 1 | cut -c -300)"
+fi 2>"$scratch/errors"
 exit 0

@@ -5,8 +5,12 @@
 //! `/var/lib/seedbed/upgrades/<UID of the upgrade>`, except for copies of the etcd data in `/var/lib/etcd/seedbed-*`.
 
 mod cluster_configuration;
+mod manifest_edits;
+mod merge;
+pub mod settings;
 
 pub use cluster_configuration::{ConfigurationError, set_emulated_version, version};
+pub use manifest_edits::manifest_edits;
 use seedbed_guest_agent::GuestFile;
 use seedbed_pki::yaml::{self, RenderError};
 use serde_json::{Value, json};
@@ -19,7 +23,11 @@ use crate::shell;
 pub const DISK_SERIAL: &str = "seedbed-upgrade";
 
 /// The bash script that preflight checks run in a guest. It reports memory, disks, certificates and etcd, and changes nothing.
-pub const GUEST_INFO_SCRIPT: &str = concat!(include_str!("../etcd-probes.sh"), include_str!("guest-info.sh"));
+pub const GUEST_INFO_SCRIPT: &str = concat!(
+    include_str!("../etcd-probes.sh"),
+    include_str!("kubeadm-on-copy.sh"),
+    include_str!("guest-info.sh")
+);
 /// The name of [`GUEST_INFO_SCRIPT`] in the guest, passed as `$0`.
 pub const GUEST_INFO_NAME: &str = "seedbed-guest-info";
 
@@ -50,6 +58,11 @@ pub enum UpgradeJob {
     PrepareRestore,
     /// Restores etcd from the snapshot, and the old control plane components.
     Restore,
+    /// Applies other settings without another version. Like the next two, it consists of the calls of [`settings::render`].
+    Reconfigure,
+    RollbackReconfigure,
+    /// Writes all Secrets again, with the current key.
+    RewriteSecrets,
 }
 
 const PREAMBLE: &str = concat!(include_str!("../functions.sh"), include_str!("preamble.sh"));
@@ -63,6 +76,7 @@ impl UpgradeJob {
                 | Self::RollbackPreload
                 | Self::RollbackControlPlane
                 | Self::RollbackKubelet
+                | Self::RollbackReconfigure
                 | Self::PrepareRestore
                 | Self::Restore
         )
@@ -70,7 +84,7 @@ impl UpgradeJob {
 
     /// Returns true if the job changes the kubeadm configuration of the cluster.
     pub fn changes_configuration(self) -> bool {
-        matches!(self, Self::ControlPlane | Self::Commit)
+        matches!(self, Self::ControlPlane | Self::Commit | Self::Reconfigure)
     }
 
     fn body(self) -> String {
@@ -80,6 +94,7 @@ impl UpgradeJob {
             Self::ControlPlane | Self::Etcd => include_str!("control-plane.sh").to_owned(),
             Self::Commit => concat!(include_str!("control-plane.sh"), include_str!("commit.sh")).to_owned(),
             Self::Kubelet => concat!(include_str!("try-kubelet.sh"), include_str!("kubelet.sh")).to_owned(),
+            Self::Reconfigure | Self::RollbackReconfigure | Self::RewriteSecrets => String::new(),
             Self::Addons => include_str!("addons.sh").to_owned(),
             Self::RollbackSnapshot => include_str!("rollback-snapshot.sh").to_owned(),
             Self::RollbackPreload => include_str!("rollback-preload.sh").to_owned(),
@@ -119,7 +134,16 @@ pub struct JobInput {
 
 /// Renders the files and the script of a job.
 pub fn render(input: &JobInput) -> Result<JobFiles, RenderError> {
-    let work = format!("/run/seedbed/{}", input.token);
+    render_with(input, &input.job.body())
+}
+
+/// Returns the directory that the guest deletes when the job ends.
+fn work_dir(input: &JobInput) -> String {
+    format!("/run/seedbed/{}", input.token)
+}
+
+fn render_with(input: &JobInput, body: &str) -> Result<JobFiles, RenderError> {
+    let work = work_dir(input);
     let yes_or_no = |condition: bool| if condition { "yes" } else { "no" };
     let mut script = shell::variables(&[
         ("job", input.job.into()),
@@ -135,7 +159,7 @@ pub fn render(input: &JobInput) -> Result<JobFiles, RenderError> {
         ("stop", &input.stop.join(" ")),
     ]);
     script.push_str(PREAMBLE);
-    script.push_str(&input.job.body());
+    script.push_str(body);
     let document = upgrade_configuration(input);
     let mut files = vec![GuestFile::public(
         format!("{work}/upgrade.yaml"),
@@ -229,7 +253,7 @@ mod tests {
 
     #[test]
     fn rollback_jobs_mark_upgrade_as_rolled_back() {
-        for &job in UpgradeJob::VARIANTS {
+        for &job in UpgradeJob::VARIANTS.iter().filter(|job| !job.body().is_empty()) {
             let script = render(&input(job)).unwrap().script;
             let expected = if job.is_rollback() { "rollback='yes'\n" } else { "rollback='no'\n" };
             assert!(script.contains(expected), "{job:?}");

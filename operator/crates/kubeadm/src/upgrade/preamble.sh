@@ -1,4 +1,6 @@
 home=/var/lib/seedbed/upgrades/$upgrade
+# Each call of ctr would repeat them, and push the error out of the end of the log.
+export CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=true
 # Earlier attempts may still be running.
 for unit in $stop; do systemctl stop "seedbed-$unit.service" 2>/dev/null || true; done
 # The address of the API server on this machine. The kubeconfigs of the administrator and the kubelet contain the address that all control
@@ -134,6 +136,8 @@ wait_for_mirror_pods() {
 api_server_has_version() { is_listening "$(listen_pattern)" && kubectl get --raw=/version --request-timeout 20s | tr -d ' \n' | grep -q "\"gitVersion\":\"$1\""; }
 api_server_is_ready() { api_server_has_version "$1" && kubectl get --raw=/readyz --request-timeout 20s >/dev/null; }
 api_server_serves_kubelet() {
+  # Only a job with new settings has a revision.
+  [ -z "${revision:-}" ] || reject_if_failing kube-apiserver
   api_server_has_version "$1" &&
     kubectl --kubeconfig /etc/kubernetes/kubelet.conf ${local_server:+--server "$local_server"} get node "$(hostname)" --request-timeout 20s >/dev/null
 }

@@ -20,6 +20,7 @@ cp -r "$mount/bin" "$home/bin.part"
 try_kube_proxy() {
   local image output status=0 root=$work/kube-proxy
   kubectl --namespace kube-system get configmap kube-proxy --ignore-not-found --request-timeout 20s -o jsonpath='{.data.config\.conf}' >"$root.conf"
+  [ ! -e "$work/proxy.yaml" ] || cp "$work/proxy.yaml" "$root.conf"
   if [ ! -s "$root.conf" ]; then return; fi
   echo 'seedbed: phase kube-proxy-settings'
   image=$(awk '$1 ~ /\/kube-proxy:/ { print $1 }' "$mount/images.txt")
@@ -28,7 +29,7 @@ try_kube_proxy() {
   output=$("$root/usr/local/bin/kube-proxy" --config "$root.conf" --write-config-to /dev/null 2>&1) || status=$?
   ctr --namespace k8s.io images unmount --rm "$root" >/dev/null
   [ "$status" = 0 ] ||
-    fail "kube-proxy $to rejects its configuration: $(error_of "$output"); correct it in the cluster with \`kubectl --namespace kube-system edit configmap kube-proxy\`"
+    fail "kube-proxy $to rejects its configuration: $(error_of "$output"); correct it in the spec of the DevCluster"
 }
 kubeadm=$home/bin.part/kubeadm
 export KUBEADM_UPGRADE_DRYRUN_DIR=$work/dry-run
@@ -36,6 +37,8 @@ if [ "$kubelet" = yes ]; then
   echo 'seedbed: phase kubelet-settings'
   # A dry run writes the configuration that the Nodes step will install.
   retry 300 "$kubeadm" upgrade node phase kubelet-config --config "$work/upgrade.yaml" --kubeconfig "$KUBECONFIG" --dry-run >/dev/null
+  # The cluster gets the new settings of this upgrade only at its commit.
+  [ ! -e "$work/kubelet.yaml" ] || cp "$work/kubelet.yaml" "$work/dry-run/config.yaml"
   try_kubelet "$home/bin.part/kubelet" "$work/dry-run/config.yaml"
 fi
 if [ -e /etc/kubernetes/admin.conf ]; then

@@ -18,5 +18,5 @@ try_kubelet() {
   else
     where='in spec.kubeadm of its NodePool'
   fi
-  fail "kubelet $to rejects the settings of this node: $(error_of "$output"); correct them $where, or, if all nodes have them, in the cluster with \`kubectl --namespace kube-system edit configmap kubelet-config\`"
+  fail "kubelet $to rejects the settings of this node: $(error_of "$output"); correct them $where, or, if all nodes have them, in the spec of the DevCluster"
 }

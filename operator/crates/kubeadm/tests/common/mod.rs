@@ -2,6 +2,7 @@
 #![allow(dead_code, missing_docs, reason = "each test binary uses only some fixtures")]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::format_collect, reason = "tests may panic")]
 
+use std::collections::BTreeMap;
 use std::{fs, path::PathBuf};
 
 use seedbed_crds::{Containerd, KubeadmDocument, KubeadmPatch, KubeadmPatchType, TimingProfile};
@@ -26,6 +27,8 @@ pub fn cluster() -> ClusterInput {
         cert_sans: vec!["demo.example".into(), "10.0.0.1".into(), "demo.example".into()],
         allocate_node_cidrs: false,
         shares_kernel: false,
+        api_server: seedbed_crds::ApiServer::default(),
+        feature_gates: BTreeMap::new(),
     }
 }
 

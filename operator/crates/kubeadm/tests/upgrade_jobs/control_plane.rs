@@ -85,7 +85,7 @@ fn settings_that_need_emulation_fail_before_commit() {
     for part in [
         "kube-apiserver v-new rejects its settings when it does not emulate 1.35: ",
         "cannot set feature gate Fancy to false, feature is locked to true;",
-        "edit configmap kubeadm-config",
+        "in the spec of the DevCluster",
     ] {
         assert!(log.contains(part), "{part}: {log}");
     }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use seedbed_crds::{
     Containerd, DevCluster, DevClusterSpec, DevMachine, DevMachineSpec, KubeadmDocument, MachineResources,
-    MachineRole, NodePoolSpec,
+    MachineRole, NodeFile, NodePoolSpec,
 };
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -37,6 +37,23 @@ impl Template<'_> {
             (TEMPLATE_ANNOTATION.to_owned(), self.hash()),
             (SETTINGS_ANNOTATION.to_owned(), settings_hash(self.cluster)),
         ])
+    }
+
+    /// Returns these annotations, and for a control plane the hash of its commands.
+    pub fn all_annotations(&self) -> BTreeMap<String, String> {
+        let commands =
+            self.pool.is_none().then(|| (names::COMMANDS_ANNOTATION.to_owned(), self.commands_hash()));
+        self.annotations().into_iter().chain(commands).collect()
+    }
+
+    fn commands_hash(&self) -> String {
+        digest(&json!([self.cluster.pre_kubeadm_commands, self.cluster.post_kubeadm_commands]))
+    }
+
+    /// Returns true if a running control plane has all that no upgrade can bring it.
+    pub fn has_commands(&self, machine: &DevMachine) -> bool {
+        annotation(machine, names::COMMANDS_ANNOTATION)
+            .map_or_else(|| self.matches(machine), |hash| hash == self.commands_hash())
     }
 
     /// Returns true if the machine can get all of the template without being replaced. The version does not count, because
@@ -70,13 +87,13 @@ impl Template<'_> {
                     }
                     None => v1::has_current_settings(machine, cluster, self.contents),
                 };
-                matches.then(|| Template { cluster, ..*self }.annotations())
+                matches.then(|| Template { cluster, ..*self }.all_annotations())
             },
         )
     }
 
     /// Returns the hash of the settings that only a new machine can get.
-    fn hash(&self) -> String {
+    pub fn hash(&self) -> String {
         let Self { cluster, pool, contents } = *self;
         let (role, machine, taints) = if let Some(pool) = pool {
             (MachineRole::Worker, &pool.machine, Some(&pool.node_taints))
@@ -86,19 +103,7 @@ impl Template<'_> {
         };
         let disks: BTreeMap<_, _> =
             machine.extra_disks.iter().map(|disk| (&disk.name, disk.size.bytes())).collect();
-        let files = cluster.files.iter().chain(pool.into_iter().flat_map(|pool| &pool.files)).map(|file| {
-            // A Secret of another name can have the same content.
-            let secret = file
-                .content_from
-                .as_ref()
-                .and_then(|from| contents.get(&(from.name.clone(), from.key.clone())));
-            let content = file.content.as_ref().map(String::as_bytes).or(secret.map(Vec::as_slice));
-            json!([
-                file.path,
-                u32::from_str_radix(&file.permissions, 8).ok(),
-                content.map(|bytes| Sha256::digest(bytes).to_vec())
-            ])
-        });
+        let files = cluster.files_of(pool).map(|file| file_values(file, contents));
         let patches = cluster.kubeadm.iter().chain(pool.and_then(|pool| pool.kubeadm.as_ref()));
         let patches =
             patches.flat_map(|kubeadm| &kubeadm.patches).filter(|patch| applies_to_role(patch.target, role));
@@ -120,12 +125,25 @@ impl Template<'_> {
         ]);
         // Later fields count only if they are set, so that existing machines keep their hash.
         if let Some(values) = values.as_array_mut() {
+            values.extend(cluster.feature_gates.iter().map(|gate| json!(gate)));
             values.extend(
                 machine.mounts.iter().map(|mount| json!([mount.host_path, mount.node_path, mount.read_only])),
             );
         }
         digest(&values)
     }
+}
+
+/// Returns what tells a file from another. A Secret of another name can have the same content.
+pub(crate) fn file_values(file: &NodeFile, contents: &FileContents) -> Value {
+    let digest = content(file, contents).map(|bytes| Sha256::digest(bytes).to_vec());
+    json!([file.path, u32::from_str_radix(&file.permissions, 8).ok(), digest])
+}
+
+pub fn content<'a>(file: &'a NodeFile, contents: &'a FileContents) -> Option<&'a [u8]> {
+    let secret =
+        file.content_from.as_ref().and_then(|from| contents.get(&(from.name.clone(), from.key.clone())));
+    file.content.as_ref().map(String::as_bytes).or(secret.map(Vec::as_slice))
 }
 
 /// Returns the hash of the settings that running machines can get.

@@ -61,6 +61,8 @@ struct Template<'a> {
     extra_disks: BTreeMap<&'a str, Option<u64>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     mounts: &'a Vec<seedbed_crds::Mount>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    feature_gates: &'a BTreeMap<String, bool>,
     cni: seedbed_crds::Cni,
     containerd: &'a Option<seedbed_crds::Containerd>,
     ssh: &'a Option<seedbed_crds::Ssh>,
@@ -92,7 +94,7 @@ impl<'a> Template<'a> {
         let of_pool = |f: fn(&NodePoolSpec) -> &Vec<String>| pool.map(f).into_iter().flatten();
         let patches =
             cluster.kubeadm.iter().chain(pool.and_then(|p| p.kubeadm.as_ref())).flat_map(|k| &k.patches);
-        let files: Vec<_> = cluster.files.iter().chain(pool.into_iter().flat_map(|p| &p.files)).collect();
+        let files: Vec<_> = cluster.files_of(pool).collect();
         let secrets = files.iter().filter_map(|file| {
             let from = file.content_from.as_ref()?;
             contents.get(&(from.name.clone(), from.key.clone()))
@@ -109,6 +111,7 @@ impl<'a> Template<'a> {
                 .map(|disk| (disk.name.as_str(), disk.size.bytes()))
                 .collect(),
             mounts: &machine.mounts,
+            feature_gates: &cluster.feature_gates,
             // Helm updates the pod network on running nodes.
             cni: seedbed_crds::Cni { type_: cluster.cni.type_, ..seedbed_crds::Cni::default() },
             containerd: &cluster.containerd,

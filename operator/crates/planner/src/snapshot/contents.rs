@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ipnet::Ipv4Net;
 use seedbed_crds::{
-    DevClusterSpec, DevMachineSpec, LocalReference, MachineRole, MachineSource, NodePoolSpec,
+    DevClusterSpec, DevMachineSpec, KubeadmDocument, LocalReference, MachineRole, MachineSource, NodePoolSpec,
 };
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +25,9 @@ pub struct Contents {
     pub pools: BTreeMap<String, NodePoolSpec>,
     /// The version that the cluster ran.
     pub version: String,
+    /// The settings that the control plane ran with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<Box<seedbed_crds::ClusterSettings>>,
     #[serde(rename = "nodeCIDR")]
     pub node_cidr: Ipv4Net,
     /// The machines that were nodes. The first is the control plane from whose data etcd is rebuilt.
@@ -96,15 +99,28 @@ impl Contents {
             ));
         }
         let own = &self.cluster;
+        let [old, new] = [own, spec].map(|spec| &spec.control_plane.machine);
+        let [old_patches, new_patches] = [own, spec].map(|spec| {
+            let patches = spec.kubeadm.iter().flat_map(|kubeadm| &kubeadm.patches);
+            patches.filter(|patch| {
+                matches!(
+                    patch.target,
+                    KubeadmDocument::InitConfiguration | KubeadmDocument::JoinConfiguration
+                )
+            })
+        });
+        // An upgrade applies all other differences afterwards.
         let fields = [
             ("network.podCIDR", own.network.pod_cidr == spec.network.pod_cidr),
             ("network.serviceCIDR", own.network.service_cidr == spec.network.service_cidr),
             ("network.dnsDomain", own.network.dns_domain == spec.network.dns_domain),
             ("cni.type", own.cni.type_ == spec.cni.type_),
-            ("apiServer", own.api_server == spec.api_server),
-            ("kubeadm", own.kubeadm == spec.kubeadm),
-            ("controlPlane.machine", own.control_plane.machine == spec.control_plane.machine),
-            ("controlPlane.nodeTaints", own.control_plane.node_taints == spec.control_plane.node_taints),
+            ("kubeadm", old_patches.eq(new_patches)),
+            (
+                "controlPlane.machine",
+                (old.disk.bytes(), &old.extra_disks, &old.mounts)
+                    == (new.disk.bytes(), &new.extra_disks, &new.mounts),
+            ),
         ];
         if let Some((field, _)) = fields.iter().find(|(_, is_same)| !is_same) {
             return Some(format!(

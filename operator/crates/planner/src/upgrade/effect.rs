@@ -26,6 +26,10 @@ crate::effect::effects! {
         /// Create the Job of a check in the cluster if it does not exist.
         CreateCheckJob => "creating the Job of a check",
         DeleteCheckJobs => "deleting the Jobs of checks",
+        /// Give a control plane machine another size, with which its own controller restarts it.
+        ResizeMachine => "requesting another size of the machine",
+        /// Store the new settings as those of the cluster.
+        RecordSettings => "recording the new settings",
         ReleaseLock => "releasing the upgrade lock",
         RemoveFinalizer => "removing the finalizer",
     }

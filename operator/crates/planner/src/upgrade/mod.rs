@@ -5,6 +5,8 @@ pub mod execution;
 pub mod plan;
 pub mod preflight;
 pub mod recovery;
+pub mod settings_plan;
+pub mod settings_target;
 pub mod version;
 pub mod version_target;
 pub mod worker_version;

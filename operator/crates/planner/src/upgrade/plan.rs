@@ -38,7 +38,7 @@ pub fn plan(kind: UpgradeKind, from: Version, to: Version, machines: &UpgradeTar
     let builder = StepBuilder { kind, from: from.to_string(), to: to.to_string(), machines };
     let commit = builder.commit();
     let point_of_no_return = commit.id.clone();
-    let mut steps = vec![builder.preflight()];
+    let mut steps = vec![preflight(builder.cluster())];
     let each = |of: &dyn Fn(&str) -> UpgradeStep, names: &[String]| -> Vec<UpgradeStep> {
         names.iter().map(|name| of(name)).collect()
     };
@@ -63,7 +63,7 @@ pub fn plan(kind: UpgradeKind, from: Version, to: Version, machines: &UpgradeTar
     Plan { steps, point_of_no_return }
 }
 
-fn machine(name: &str) -> UpgradeTarget {
+pub(super) fn machine(name: &str) -> UpgradeTarget {
     target(UpgradeTargetKind::DevMachine, name)
 }
 
@@ -71,7 +71,7 @@ fn pool(name: &str) -> UpgradeTarget {
     target(UpgradeTargetKind::NodePool, name)
 }
 
-fn target(kind: UpgradeTargetKind, name: &str) -> UpgradeTarget {
+pub(super) fn target(kind: UpgradeTargetKind, name: &str) -> UpgradeTarget {
     UpgradeTarget { kind, name: name.to_owned() }
 }
 
@@ -103,14 +103,6 @@ impl StepBuilder<'_> {
             to: Some(self.to.clone()),
             ..step(phase, target, message)
         }
-    }
-
-    fn preflight(&self) -> UpgradeStep {
-        let message = "repeat the preflight checks; an error among the findings stops the upgrade";
-        with_compensation(
-            step(UpgradePhase::Preflight, self.cluster(), message.to_owned()),
-            "nothing to roll back",
-        )
     }
 
     fn preload(&self) -> UpgradeStep {
@@ -214,7 +206,12 @@ impl StepBuilder<'_> {
     }
 }
 
-fn snapshot(name: &str) -> UpgradeStep {
+pub(super) fn preflight(cluster: UpgradeTarget) -> UpgradeStep {
+    let message = "repeat the preflight checks; an error among the findings stops the upgrade";
+    with_compensation(step(UpgradePhase::Preflight, cluster, message.to_owned()), "nothing to roll back")
+}
+
+pub(super) fn snapshot(name: &str) -> UpgradeStep {
     let message = format!(
         "create a verified snapshot of etcd, /etc/kubernetes and the kubeadm configuration of {name}, and a snapshot of its disk if the host supports it"
     );
@@ -225,7 +222,7 @@ fn snapshot(name: &str) -> UpgradeStep {
 }
 
 /// Creates a step that changes no version.
-fn step(phase: UpgradePhase, target: UpgradeTarget, message: String) -> UpgradeStep {
+pub(super) fn step(phase: UpgradePhase, target: UpgradeTarget, message: String) -> UpgradeStep {
     UpgradeStep {
         id: id(phase, &target),
         phase,
@@ -246,7 +243,7 @@ fn step(phase: UpgradePhase, target: UpgradeTarget, message: String) -> UpgradeS
     }
 }
 
-fn with_compensation(step: UpgradeStep, how: &str) -> UpgradeStep {
+pub(super) fn with_compensation(step: UpgradeStep, how: &str) -> UpgradeStep {
     UpgradeStep { compensation: Some(how.to_owned()), ..step }
 }
 

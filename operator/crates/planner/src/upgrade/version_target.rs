@@ -27,6 +27,8 @@ pub struct Upgrade {
     pub to: Version,
     /// The generation of the cluster's spec that the upgrade was created for, or `None` if a user created it.
     pub generation: Option<i64>,
+    /// The ID of the settings that the cluster created it for, if it keeps the version.
+    pub settings: Option<String>,
     pub started: bool,
     /// The outcome of a finished upgrade.
     pub outcome: Option<Outcome>,
@@ -62,7 +64,8 @@ pub enum VersionDecision {
 /// by at most one minor version. `is_taken` returns true if the cluster's namespace has an upgrade with that
 /// name, even of another cluster.
 pub fn decide(observed: &VersionObservation, is_taken: &dyn Fn(&str) -> bool) -> VersionDecision {
-    let open = observed.upgrades.iter().find(|upgrade| upgrade.outcome.is_none());
+    let upgrades = || observed.upgrades.iter().filter(|upgrade| upgrade.settings.is_none());
+    let open = upgrades().find(|upgrade| upgrade.outcome.is_none());
     if let Some(upgrade) = open {
         let is_wanted = upgrade.generation.is_none() || upgrade.to <= observed.desired;
         return if upgrade.started || is_wanted {
@@ -84,7 +87,7 @@ pub fn decide(observed: &VersionObservation, is_taken: &dyn Fn(&str) -> bool) ->
         Some(Outcome::Cancelled | Outcome::RolledBack) => running == upgrade.to,
         None => false,
     };
-    if observed.upgrades.iter().any(|upgrade| upgrade.recently_completed && is_stale(upgrade)) {
+    if upgrades().any(|upgrade| upgrade.recently_completed && is_stale(upgrade)) {
         return VersionDecision::Unknown(
             "the version of the API server was not read since the last upgrade finished".to_owned(),
         );
@@ -99,7 +102,7 @@ pub fn decide(observed: &VersionObservation, is_taken: &dyn Fn(&str) -> bool) ->
         Ok(next) => next,
         Err(why) => return VersionDecision::NoUpgradePath(why),
     };
-    let last = observed.upgrades.iter().rev().find(|upgrade| upgrade.to == next);
+    let last = upgrades().rfind(|upgrade| upgrade.to == next);
     match last {
         Some(upgrade) if upgrade.generation == Some(observed.generation) => match upgrade.outcome {
             Some(Outcome::Cancelled) => VersionDecision::Cancelled(upgrade.name.clone()),
@@ -127,7 +130,11 @@ fn next(observed: &VersionObservation, running: Version) -> Result<Version, Stri
     })
 }
 
-fn name(observed: &VersionObservation, to: Version, is_taken: &dyn Fn(&str) -> bool) -> String {
+pub(super) fn name(
+    observed: &VersionObservation,
+    to: impl std::fmt::Display,
+    is_taken: &dyn Fn(&str) -> bool,
+) -> String {
     let mut name = format!("{}-{to}", observed.cluster);
     if is_taken(&name) {
         name = format!("{name}-g{}", observed.generation);
@@ -193,6 +200,7 @@ mod tests {
             started,
             outcome,
             recently_completed: false,
+            settings: None,
         }
     }
 

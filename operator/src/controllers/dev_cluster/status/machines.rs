@@ -127,7 +127,7 @@ pub fn up_to_date(scope: &ClusterScope, observed: &ClusterObservation) -> Condit
     let first =
         if observed.control_planes.len() > 1 { "" } else { "set spec.controlPlane.replicas to 3, then " };
     let message = format!(
-        "changes of files or commands have not reached {}: {first}delete one outdated DevMachine at a time, each while the cluster is Ready",
+        "changes of commands have not reached {}: {first}delete one outdated DevMachine at a time, each while the cluster is Ready",
         outdated.join(", ")
     );
     ConditionUpdate::new(type_, false, Reason::ControlPlaneOutdated, message)

@@ -2,6 +2,7 @@
 
 mod infrastructure;
 mod machines;
+mod settings;
 mod workloads;
 
 use infrastructure::{host, host_selected, kernel_isolation, network, release, spec};
@@ -53,6 +54,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     let desired_workers: i32 = pools.iter().map(|p| p.spec.replicas).sum();
     let initialized = observed.initialized || observed.is_bootstrapped();
     let ready = scope.machines.iter().filter(|m| machine::is_ready(m)).count();
+    let version = version_drift(scope, assessment);
     let mut updates = vec![
         spec(observed),
         host(scope, observed),
@@ -64,8 +66,9 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
         dns(scope, initialized),
         network_policy(scope, addons),
         kernel_isolation(scope),
-        version_drift(scope, assessment),
+        version.clone(),
     ];
+    updates.extend(settings::drift(scope, observed, assessment, version.reason));
     updates.extend(host_selected(cluster));
     updates.extend(seedbed_planner::peers::condition(
         &scope.peers,
@@ -98,6 +101,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     let ready_since = conditions.iter().find(|c| c.type_ == condition::READY && c.status == "True");
     DevClusterStatus {
         hibernation,
+        applied_settings: scope.applied_settings().cloned().map(Box::new),
         expires_at: old.expires_at,
         expiry_warned_at: old.expiry_warned_at,
         ready_at: old.ready_at.or_else(|| ready_since.map(|ready| ready.last_transition_time.clone())),
@@ -302,18 +306,19 @@ fn summary(decision: &Decision, updates: &[ConditionUpdate], initialized: bool) 
     }
 }
 
-/// Returns the conditions `Ready`, `Reconciling` and `Stalled`. A Ready cluster that does not run `spec.version`
+/// Returns the conditions `Ready`, `Reconciling` and `Stalled`. A Ready cluster that lacks the version or the settings of its spec
 /// is also `Reconciling` while an upgrade is in progress, and `Stalled` if none leads there. Otherwise kstatus
 /// would report the new spec as reached.
 fn summary_conditions(summary: &ReadySummary, updates: &[ConditionUpdate]) -> Vec<ConditionUpdate> {
     let mut conditions = summary.conditions();
-    let drift = updates.iter().find(|c| c.type_ == condition::VERSION_DRIFT && c.status == Status::True);
+    let mut drifts =
+        updates.iter().filter(|c| [condition::VERSION_DRIFT, condition::SETTINGS_DRIFT].contains(&c.type_));
+    // The cluster keeps a newer version.
+    let drift = drifts.find(|c| c.status == Status::True && c.reason != Reason::NewerThanSpec);
     let Some(drift) = drift.filter(|_| *summary == ReadySummary::Ready) else {
         return conditions;
     };
     let type_ = match drift.reason {
-        // The cluster keeps the newer version.
-        Reason::NewerThanSpec => return conditions,
         Reason::UpgradeInProgress => condition::RECONCILING,
         _ => condition::STALLED,
     };
@@ -382,6 +387,7 @@ mod tests {
             },
             child_has_synced: true,
             peers: Vec::new(),
+            upgrade_problems: Vec::new(),
         }
     }
 
@@ -426,6 +432,8 @@ mod tests {
                 protection: None,
             }],
             endpoint_known: true,
+            settings: None,
+            lacks_settings: false,
         }
     }
 

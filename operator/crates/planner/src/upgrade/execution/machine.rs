@@ -23,6 +23,8 @@ pub enum Job {
     Succeeded,
     /// The job failed. The value contains the last lines of its log.
     Failed(String),
+    /// The job failed because of the new settings, with the error of the component.
+    Rejected(String),
     /// The job was interrupted, for example by a reboot.
     Interrupted,
 }
@@ -81,6 +83,8 @@ pub(super) struct AttemptInfo {
 pub(super) enum Task {
     /// Run a job.
     Job,
+    /// Request another size. The progress of the restart counts as the job.
+    Resize,
     /// Attach the upgrade disk, run a job, and detach the disk.
     JobWithDisk,
     /// Run a job, then create a disk snapshot.
@@ -104,6 +108,7 @@ impl Task {
     /// Returns what a step of that phase, or its rollback, does on its machines.
     pub(super) fn of(phase: UpgradePhase, drained: bool, rollback: bool) -> Self {
         match phase {
+            UpgradePhase::Resize => Self::Resize,
             UpgradePhase::Preload => Self::JobWithDisk,
             UpgradePhase::Snapshot if rollback => Self::CommitSnapshotThenJob,
             UpgradePhase::Snapshot => Self::JobThenSnapshot,
@@ -141,6 +146,13 @@ impl Machine {
         attempt: AttemptInfo,
     ) -> MachineAction {
         match task {
+            Task::Resize => match self.job {
+                Observed::Known(Job::NotStarted) => MachineAction::Run(Effect::ResizeMachine),
+                Observed::Known(Job::Running) => {
+                    wait(Reason::Upgrading, format!("{} is drained and restarted", self.name))
+                }
+                _ => self.job(),
+            },
             Task::JobWithDisk => self.job_with_disk(rollback),
             Task::JobThenSnapshot => self.job_then_snapshot(),
             Task::CommitSnapshotThenJob => self.commit_snapshot().unwrap_or_else(|| self.job()),
@@ -160,7 +172,9 @@ impl Machine {
                 wait(Reason::Upgrading, format!("the job on {} is running", self.name))
             }
             Observed::Known(Job::Succeeded) => MachineAction::Done,
-            Observed::Known(Job::Failed(log)) => MachineAction::Failed(format!("{}: {log}", self.name)),
+            Observed::Known(Job::Failed(log) | Job::Rejected(log)) => {
+                MachineAction::Failed(format!("{}: {log}", self.name))
+            }
             Observed::Known(Job::Interrupted) => MachineAction::Failed(format!(
                 "{}: the job was interrupted, for example by a restart of the machine",
                 self.name

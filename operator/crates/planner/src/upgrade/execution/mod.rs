@@ -427,11 +427,22 @@ fn run_step(
     }
     match step::run_step(step, rollback, upgrade.drains(step), observed, now) {
         StepAction::Done => persist(finished(upgrade, index, rollback, now)),
-        StepAction::Failed(why) => persist(upgrade.with(index, |step| {
-            step.state = if rollback { State::RollbackFailed } else { State::Failed };
-            step.finished_at = Some(Time(now));
-            step.failure = Some(why);
-        })),
+        StepAction::Failed(why) => {
+            let failed = upgrade.with(index, |step| {
+                step.state = if rollback { State::RollbackFailed } else { State::Failed };
+                step.finished_at = Some(Time(now));
+                step.failure = Some(why.clone());
+            });
+            let is_rejected = observed
+                .machines
+                .iter()
+                .any(|machine| matches!(machine.job, Observed::Known(Job::Rejected(_))));
+            persist(if is_rejected && !rollback && !upgrade.is_committed() {
+                failed.abort(why, now)
+            } else {
+                failed
+            })
+        }
         StepAction::PersistBaseline(baseline) => {
             persist(upgrade.with(index, |step| step.soak_baseline = Some(baseline)))
         }

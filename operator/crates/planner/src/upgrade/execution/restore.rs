@@ -24,7 +24,7 @@ fn compensation(phase: UpgradePhase) -> Option<&'static str> {
         }
         UpgradePhase::Etcd => "nothing to do: the snapshot contains it",
         UpgradePhase::Nodes => "restore the previous kubelets, without a drain",
-        UpgradePhase::Addons => "nothing to do: the data of etcd contains them",
+        UpgradePhase::Addons | UpgradePhase::Encryption => "nothing to do: the data of etcd contains them",
         UpgradePhase::Verify => {
             "check the snapshot and prepare its restore before anything changes; if the snapshot is unusable and the disk has a snapshot, Commit reverts the disk"
         }
@@ -66,7 +66,7 @@ impl UpgradeState {
     pub(super) fn has_compensation(&self, phase: UpgradePhase) -> bool {
         match phase {
             UpgradePhase::Preflight | UpgradePhase::Soak => false,
-            UpgradePhase::Etcd | UpgradePhase::Addons => !self.is_restored(),
+            UpgradePhase::Etcd | UpgradePhase::Addons | UpgradePhase::Encryption => !self.is_restored(),
             _ => true,
         }
     }

@@ -247,6 +247,8 @@ impl Trial {
             | Effect::KeepSnapshot
             | Effect::CreateCheckJob
             | Effect::DeleteCheckJobs
+            | Effect::ResizeMachine
+            | Effect::RecordSettings
             | Effect::ReleaseLock
             | Effect::RemoveFinalizer => panic!("unexpected on a machine: {effect:?}"),
         }

@@ -1,4 +1,4 @@
-//! Checks that the control planes' certificates stay valid during the upgrade, which does not renew them.
+//! Checks that the control planes' certificates stay valid during the upgrade, unless it renews them.
 
 use jiff::{SignedDuration, Timestamp};
 use seedbed_crds::PreflightCheck;
@@ -25,7 +25,11 @@ pub(super) fn valid(input: &PreflightInput, findings: &mut Findings) {
     for (name, info) in control_planes(input, check, "the expiry of its certificates", findings) {
         let object = format!("DevMachine {name}");
         for (is_ca, how) in [(false, RENEW), (true, ROTATE)] {
-            let of_kind = || info.certificates.iter().filter(move |c| c.is_ca == is_ca);
+            let of_kind = || {
+                info.certificates
+                    .iter()
+                    .filter(move |c| c.is_ca == is_ca && (is_ca || !input.renews_certificates))
+            };
             let expired: Vec<_> = of_kind().filter(|c| c.not_after <= upgrade_end).collect();
             let expiring: Vec<_> =
                 of_kind().filter(|c| c.not_after > upgrade_end && c.not_after <= warning_end).collect();

@@ -49,6 +49,8 @@ pub struct ControlPlaneInfo {
     pub certificates: Vec<Certificate>,
     /// The etcd member of the control plane.
     pub etcd: EtcdInfo,
+    /// Each static pod, with the differences between its manifest and kubeadm's.
+    pub manifest_edits: Observed<Vec<(String, Vec<String>)>>,
 }
 
 /// A certificate of a control plane.
@@ -133,6 +135,7 @@ pub mod tests {
                     database: Observed::Known(20 << 20),
                     quota: Observed::Known(2 * GI),
                 },
+                manifest_edits: Observed::Known(Vec::new()),
             }),
             ..worker()
         }

@@ -18,6 +18,9 @@ pub struct PreflightInput {
     pub host: String,
     pub from: Observed<Version>,
     pub to: Version,
+    /// The static pods whose manifests a change of the settings writes again; none without such a change.
+    pub rewrites: Option<Vec<&'static str>>,
+    pub renews_certificates: bool,
     /// The versions of etcd in both releases, or `None` if one of them is unknown.
     pub etcd: Option<(String, String)>,
     pub paused: bool,
@@ -260,6 +263,8 @@ pub mod tests {
             upgrade_disk: Some(800 << 20),
             soak: Duration::from_mins(5),
             now: guest_info::tests::NOW,
+            rewrites: None,
+            renews_certificates: false,
         }
     }
 

@@ -10,6 +10,7 @@ mod dns;
 mod etcd;
 mod guest_info;
 mod input;
+mod manifests;
 mod nodes;
 mod release;
 mod resources;
@@ -35,10 +36,8 @@ pub const MAX_FINDINGS: usize = 200;
 /// Runs all checks and returns their findings, most severe first. Findings of skipped checks are marked and
 /// come last.
 pub fn check(input: &PreflightInput, skip: &[PreflightCheck]) -> Vec<PreflightFinding> {
-    let checks: [fn(&PreflightInput, &mut Findings); 22] = [
-        versions::path,
-        versions::skew,
-        release::release,
+    type Check = fn(&PreflightInput, &mut Findings);
+    let checks: [Check; 15] = [
         cluster::ready,
         cluster::addons,
         cluster::paused,
@@ -47,23 +46,33 @@ pub fn check(input: &PreflightInput, skip: &[PreflightCheck]) -> Vec<PreflightFi
         nodes::outages,
         nodes::pressure,
         nodes::control_plane_pods,
+        manifests::unedited,
         etcd::healthy,
-        etcd::path,
         certificates::valid,
         resources::enough,
-        apis::removed,
-        apis::alpha_gates,
-        dns::image,
         workloads::webhooks,
-        workloads::budgets,
         release::capacity,
         checks::checks,
     ];
+    let of_versions: [Check; 8] = [
+        versions::path,
+        versions::skew,
+        release::release,
+        etcd::path,
+        apis::removed,
+        apis::alpha_gates,
+        dns::image,
+        workloads::budgets,
+    ];
     let mut findings = Findings::default();
-    for check in checks {
+    for check in checks.into_iter().chain(of_versions.into_iter().filter(|_| !changes_only_settings(input))) {
         check(input, &mut findings);
     }
     findings.finished(skip)
+}
+
+fn changes_only_settings(input: &PreflightInput) -> bool {
+    input.rewrites.is_some() && input.from == Observed::Known(input.to)
 }
 
 /// Counts the findings with that severity, without skipped ones.

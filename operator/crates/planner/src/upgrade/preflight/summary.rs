@@ -31,8 +31,9 @@ pub fn success_message(plan: &Plan, from: Version, to: Version, findings: &[Pref
         1 => "1 warning".to_owned(),
         many => format!("{many} warnings"),
     };
+    let what = if from == to { "the change".to_owned() } else { format!("the upgrade from {from} to {to}") };
     format!(
-        "the upgrade from {from} to {to} has {} steps, and can be rolled back until {}; {warnings}",
+        "{what} has {} steps, and can be rolled back until {}; {warnings}",
         plan.steps.len(),
         plan.point_of_no_return
     )
