@@ -104,12 +104,13 @@ restore_kubelet() { store kubelet-config kubelet "$home/kubelet-config"; }
 # restart_proxy REVISION: kube-proxy has no probe, so a pod counts only after it has run for some seconds.
 restart_proxy() {
   retry 300 system patch daemonset kube-proxy --patch "spec: {minReadySeconds: 5, template: {metadata: {annotations: {seedbed.dev/revision: $1}}}}"
-  local deadline=$((SECONDS + 4 * patience)) failing
+  local deadline=$((SECONDS + 4 * patience)) container='.status.containerStatuses[0]' pods failing
   until system rollout status daemonset kube-proxy --timeout 3s >/dev/null 2>&1; do
-    # shellcheck disable=SC2016 # for awk
-    failing=$(system get pods --selector k8s-app=kube-proxy --no-headers \
-      -o 'custom-columns=N:.metadata.name,R:.metadata.annotations.seedbed\.dev/revision,C:.status.containerStatuses[0].restartCount' |
-      awk -v revision="$1" '$2 == revision && $3 + 0 > 1 && !found++ { print $1 }') || true
+    pods=$(system get pods --selector k8s-app=kube-proxy --no-headers \
+      -o "custom-columns=N:.metadata.name,R:.metadata.annotations.seedbed\\.dev/revision,C:$container.restartCount,W:$container.state.waiting.reason" |
+      grep --fixed-strings " $1 ") || true
+    [[ $pods != *ImagePullBackOff* ]] || reject "kube-proxy cannot pull its image: with the admission plugin AlwaysPullImages, nodes have to reach its registry"
+    failing=$(awk '$3 + 0 > 1 { print $1; exit }' <<<"$pods")
     [ -z "$failing" ] || reject "$(system logs "$failing" --tail 300 | last_error 'kube-proxy keeps ending')"
     ((SECONDS < deadline)) || fail "kube-proxy has not restarted on all nodes"
     sleep 1

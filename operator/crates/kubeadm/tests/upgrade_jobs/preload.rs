@@ -71,7 +71,7 @@ fn settings_that_the_new_version_rejects_fail_the_preload() {
             "featureGates: {Gone: true}\n",
             [
                 "kubelet v-new rejects the settings of this node: \"unrecognized feature gate: Gone\"",
-                "configmap kubelet-config",
+                "in the spec of the DevCluster",
             ],
         ),
         (
@@ -89,7 +89,7 @@ fn settings_that_the_new_version_rejects_fail_the_preload() {
             "featureGates: {Gone: true}\n",
             [
                 "kube-proxy v-new rejects its configuration: failed complete: unrecognized feature gate: Gone;",
-                "configmap kube-proxy",
+                "in the spec of the DevCluster",
             ],
         ),
         (

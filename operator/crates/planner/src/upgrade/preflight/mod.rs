@@ -169,8 +169,8 @@ mod tests {
         let found = check(&input::tests::unreachable_cluster(), &[]);
         assert!(found.iter().all(|f| f.severity == PreflightSeverity::Unknown), "{found:#?}");
         let summary: BTreeSet<_> = found.iter().map(|f| f.check).collect();
-        // The upgrade's and the cluster's own objects are always known.
-        let known = [PreflightCheck::Paused, PreflightCheck::OtherOperation];
+        // The upgrade's and the cluster's own objects are always known, and other checks report the guest that has the manifests.
+        let known = [PreflightCheck::Paused, PreflightCheck::OtherOperation, PreflightCheck::Manifests];
         let expected: BTreeSet<_> =
             PreflightCheck::ALL.iter().copied().filter(|check| !known.contains(check)).collect();
         assert_eq!(summary, expected, "{found:#?}");
