@@ -160,8 +160,10 @@ fn mark_document(env: &Environment, name: &str) {
     let data = env.get("ConfigMap", name).unwrap()["data"].clone();
     let (key, text) =
         data.as_object().unwrap().iter().find(|(_, text)| text.as_str().unwrap().starts_with('{')).unwrap();
-    let newer = text.as_str().unwrap().replacen('{', r#"{"formatVersion": 2, "new": true,"#, 1);
-    env.patch("ConfigMap", name, &json!({"data": {key: newer}})).unwrap();
+    let mut newer: Value = serde_json::from_str(text.as_str().unwrap()).unwrap();
+    newer["formatVersion"] = 2.into();
+    newer["new"] = true.into();
+    env.patch("ConfigMap", name, &json!({"data": {key: newer.to_string()}})).unwrap();
 }
 
 fn annotate(env: &Environment, kind: &str, name: &str, annotations: &Value) {

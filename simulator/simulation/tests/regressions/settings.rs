@@ -85,6 +85,7 @@ async fn rejected_setting_is_tried_once_and_blocks_no_renewal() {
 #[tokio::test(start_paused = true)]
 async fn version_and_settings_are_one_upgrade() {
     let (env, _operator) = running().await;
+    env.create(release(NEXT_VERSION)).unwrap();
     edit(&env, &json!({"version": NEXT_VERSION, "apiServer": {"audit": {}}}));
     settled(&env, "AsExpected").await;
     assert_eq!(env.list("ClusterUpgrade").len(), 1);

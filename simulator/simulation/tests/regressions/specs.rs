@@ -171,12 +171,23 @@ async fn running_cluster_keeps_a_key_that_a_new_one_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn running_cluster_keeps_a_patch_that_a_new_one_is_refused() {
     let env = environment();
-    let _operator = env.start_operator();
+    let operator = env.start_operator();
     create_cluster(&env, 1);
     until(&env, "Ready", async |env| is_ready(env, "NodePool", "demo-workers")).await;
+    // The first release accepted the patch, and recorded no settings.
+    drop(operator);
+    let mut data = env.get("ConfigMap", "demo-allocations").unwrap()["data"].take();
+    for text in data.as_object_mut().unwrap().values_mut() {
+        let mut allocations: Value = serde_json::from_str(text.as_str().unwrap()).unwrap();
+        allocations.as_object_mut().unwrap().remove("settings").unwrap();
+        *text = allocations.to_string().into();
+    }
+    patch(&env, "ConfigMap", "demo-allocations", &json!({"data": data}));
+    env.clear_status("DevCluster", "demo").unwrap();
     let argument = "apiServer: {extraArgs: [{name: etcd-servers, value: 'https://localhost:2379'}]}";
     let kubeadm = json!({"patches": [{"target": "ClusterConfiguration", "patch": argument}]});
     env.patch_spec("DevCluster", "demo", &json!({"kubeadm": kubeadm})).unwrap();
+    let _operator = env.start_operator();
     assert_scales_with_warning(&env, "etcd-servers").await;
 }
 
