@@ -354,7 +354,7 @@ pub struct DomainSpec {
     pub shares: Vec<Share>,
 }
 
-/// A directory of the host in a guest. A container has the one at position N at `/var/lib/seedbed/mounts/N`. A virtual machine has to
+/// A directory of the host in a guest. A container has the one at position N at `/dev/seedbed-N`. A virtual machine has to
 /// mount it there, from the virtiofs `seedbed-N`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {

@@ -14,6 +14,8 @@ while (($#)); do
   position=$1 mode=$2 path=$3 shared=/var/lib/seedbed/mounts/$1
   shift 3
   mkdir -p "$shared" "$path"
+  # A container gets the directory in /dev, which containerd searches for each privileged pod.
+  if mountpoint --quiet "/dev/seedbed-$position"; then mount --bind "/dev/seedbed-$position" "$shared" && umount "/dev/seedbed-$position"; fi
   mountpoint --quiet "$shared" || mount --types virtiofs "seedbed-$position" "$shared"
   if mountpoint --quiet "$path"; then continue; fi
   # What root writes in a pod then belongs to the directory's owner on the host.

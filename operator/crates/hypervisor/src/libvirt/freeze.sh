@@ -16,7 +16,7 @@ finish() {
 }
 trap finish EXIT
 # A container shares these file systems with the host, which must keep running.
-shared=$(awk '$5 ~ "^/var/lib/seedbed/(mounts/|images$)" { printf " %s ", $3 }' /proc/self/mountinfo) || exit
+shared=$(awk '$5 ~ "^/dev/seedbed-|^/var/lib/seedbed/(mounts/|images$)" { printf " %s ", $3 }' /proc/self/mountinfo) || exit
 # The latest mounts come first, because they can be stored in files of earlier ones.
 findmnt --raw --noheadings --types ext2,ext3,ext4,xfs,btrfs --options rw --output MAJ:MIN,TARGET |
   awk -v shared="$shared" '!seen[$1]++ && !index(shared, " " $1 " ") { print $2 }' | tac >"$folder/found"

@@ -26,6 +26,14 @@ error_of() {
   text=${text:0:400}
   printf '%s' "${text:-no output}"
 }
+# preview_kubelet_config KUBEADM: writes the configuration that this kubeadm would install to $work/dry-run/config.yaml.
+preview_kubelet_config() {
+  local own
+  # Before 1.35, kubeadm ignores the variable, and prints a directory of its own.
+  own=$(KUBEADM_UPGRADE_DRYRUN_DIR=$work/dry-run "$1" upgrade node phase kubelet-config --config "$work/upgrade.yaml" --kubeconfig "$KUBECONFIG" --dry-run |
+    sed -n 's|.*Writing kubelet configuration to file "\(.*/kubeadm-upgrade-dryrun[0-9]*\)/config.yaml"$|\1|p') || return
+  [ -z "$own" ] || { install -D --mode 644 "$own/config.yaml" "$work/dry-run/config.yaml" && rm -r -- "$own"; }
+}
 # Deletes the directories of other upgrades. Only the directory of the last upgrade stays.
 delete_other_upgrades() {
   local other

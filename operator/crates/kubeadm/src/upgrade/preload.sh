@@ -35,8 +35,7 @@ kubeadm=$home/bin.part/kubeadm
 export KUBEADM_UPGRADE_DRYRUN_DIR=$work/dry-run
 if [ "$kubelet" = yes ]; then
   echo 'seedbed: phase kubelet-settings'
-  # A dry run writes the configuration that the Nodes step will install.
-  retry 300 "$kubeadm" upgrade node phase kubelet-config --config "$work/upgrade.yaml" --kubeconfig "$KUBECONFIG" --dry-run >/dev/null
+  retry 300 preview_kubelet_config "$kubeadm"
   # The cluster gets the new settings of this upgrade only at its commit.
   [ ! -e "$work/kubelet.yaml" ] || cp "$work/kubelet.yaml" "$work/dry-run/config.yaml"
   try_kubelet "$home/bin.part/kubelet" "$work/dry-run/config.yaml"

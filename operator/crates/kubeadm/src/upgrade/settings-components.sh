@@ -87,7 +87,7 @@ store_proxy() { store kube-proxy config.conf "$work/proxy.yaml"; }
 update_kubelet() {
   local since deadline=$((SECONDS + patience))
   store_kubelet
-  KUBEADM_UPGRADE_DRYRUN_DIR=$work/dry-run or_reject kubeadm upgrade node phase kubelet-config --config "$work/upgrade.yaml" --kubeconfig "$KUBECONFIG" --dry-run >/dev/null
+  or_reject preview_kubelet_config kubeadm
   put "$work/dry-run/config.yaml" /var/lib/kubelet/config.yaml
   systemctl restart kubelet
   since=$EPOCHSECONDS

@@ -91,11 +91,12 @@ pub(crate) fn render_container(spec: &DomainSpec, sources: ContainerSources<'_>)
         .child(Element::new("source").attribute("dir", sources.images))
         .child(Element::new("target").attribute("dir", IMAGES_DIR))
         .child(Element::new("readonly"));
+    // The guest unmounts its root to grow it, and keeps only a few mounts, such as those below /dev.
     let shares = spec.shares.iter().enumerate().map(|(position, share)| {
         Element::new("filesystem")
             .attribute("type", "mount")
             .child(Element::new("source").attribute("dir", &share.path))
-            .child(Element::new("target").attribute("dir", format!("/var/lib/seedbed/mounts/{position}")))
+            .child(Element::new("target").attribute("dir", format!("/dev/seedbed-{position}")))
     });
     let console = |port: u8| {
         let target = Element::new("target").attribute("type", "lxc").attribute("port", port);
