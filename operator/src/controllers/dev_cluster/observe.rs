@@ -4,7 +4,7 @@ use kube::core::ObjectMeta;
 use seedbed_crds::{DeletionPolicy, DevCluster, DevMachine};
 use seedbed_planner::cluster::{AllocationState, ClusterDeletion, ClusterObservation};
 use seedbed_planner::control_plane::ControlPlaneMachine;
-use seedbed_planner::machine_template::Template;
+use seedbed_planner::machine_template::{FileContents, Template};
 use seedbed_planner::{Observed, local_volumes, machine_template, names};
 
 use super::addons::ObservedAddons;
@@ -42,17 +42,6 @@ pub async fn observe(
         Vec::new()
     } else {
         machines_with_keys(&scope.cluster, ctx).await?
-    };
-    let is_up_to_date = |machine: &DevMachine| match &files.contents {
-        Ok(contents) if initialized => {
-            Template { cluster: &scope.cluster.spec, pool: None, contents }.has_commands(machine)
-        }
-        // A new machine would get the same disks.
-        Ok(_) if machine.spec.source.is_some() => true,
-        Ok(contents) => {
-            machine_template::control_plane_hash(&scope.cluster.spec, contents) == machine.spec.template_hash
-        }
-        Err(_) => false,
     };
     let network_info = match &scope.host {
         None => Ok(None),
@@ -106,7 +95,10 @@ pub async fn observe(
         control_planes: control_planes
             .into_iter()
             .map(|machine| ControlPlaneMachine {
-                up_to_date: is_up_to_date(machine),
+                up_to_date: files
+                    .contents
+                    .as_ref()
+                    .is_ok_and(|contents| is_up_to_date(scope, machine, contents)),
                 kubeadm_started: with_keys.contains(&metadata::uid(machine)),
                 ..control_plane_machine(scope, machine)
             })
@@ -138,6 +130,16 @@ pub async fn observe(
         upgrade_history_limit: usize::try_from(scope.cluster.spec.upgrade_history_limit)
             .unwrap_or(usize::MAX),
     })
+}
+
+fn is_up_to_date(scope: &ClusterScope, machine: &DevMachine, contents: &FileContents) -> bool {
+    let spec = &scope.cluster.spec;
+    if is_initialized(&scope.cluster, scope.allocations()) {
+        return Template { cluster: spec, pool: None, contents }.has_commands(machine);
+    }
+    // A new machine of a clone would get the same disks.
+    machine.spec.source.is_some()
+        || machine_template::control_plane_hash(spec, contents) == machine.spec.template_hash
 }
 
 /// Returns what the machine itself shows, as if it matched the spec.

@@ -95,6 +95,9 @@ fn user_object(kind: &str, object: &Value) -> String {
         ] {
             fields.remove(field);
         }
+        if let Some(Value::Object(settings)) = fields.get_mut("appliedSettings") {
+            settings.remove("certificatesIssuedAt");
+        }
         let control_planes = fields.get_mut("controlPlanes").and_then(Value::as_array_mut);
         for fields in control_planes.into_iter().flatten().filter_map(Value::as_object_mut) {
             fields.remove("address");

@@ -2,7 +2,7 @@
 
 use seedbed_simulation::Operator;
 use seedbed_simulation::harness::{phase, until_within};
-use seedbed_simulation::objects::{cluster_upgrade, restore, snapshot};
+use seedbed_simulation::objects::{cluster_upgrade, release, restore, snapshot};
 
 use super::*;
 
