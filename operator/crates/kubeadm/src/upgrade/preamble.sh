@@ -6,9 +6,10 @@ for unit in $stop; do systemctl stop "seedbed-$unit.service" 2>/dev/null || true
 # The address of the API server on this machine. The kubeconfigs of the administrator and the kubelet contain the address that all control
 # planes share, where another one may answer.
 local_server=$(sed -n 's/^ *server: //p' /etc/kubernetes/controller-manager.conf 2>/dev/null) || true
+copy_kubeconfig() { sed "s|^\( *server: \).*|\1$local_server|" /etc/kubernetes/admin.conf >"$work/admin.conf"; }
 if [ -n "$local_server" ] && [ -e /etc/kubernetes/admin.conf ]; then
   export KUBECONFIG=$work/admin.conf
-  sed "s|^\( *server: \).*|\1$local_server|" /etc/kubernetes/admin.conf >"$KUBECONFIG"
+  copy_kubeconfig
 elif [ -e /etc/kubernetes/admin.conf ]; then
   export KUBECONFIG=/etc/kubernetes/admin.conf
 else

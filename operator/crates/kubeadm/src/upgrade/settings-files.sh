@@ -46,22 +46,28 @@ restore_files() {
   touch "$home.undone"
   while IFS= read -r -d '' path; do replace_file "$originals/found$path" "$path"; done < <(paths_in "$originals/found")
   while IFS= read -r -d '' path; do rm -f -- "$path"; done < <(paths_in "$originals/absent")
+  copy_kubeconfig
   systemctl reset-failed
   restart_services
 }
 
 # or_reject COMMAND...: for kubeadm, which needs nothing but its configuration here.
 or_reject() { "$@" 2>"$work/errors" || reject "$(last_error kubeadm <"$work/errors")"; }
+expiry_in() { date +%s --date "$(openssl x509 -in "$1/pki/apiserver.crt" -noout -enddate | cut -d= -f2)"; }
 write_certificates() {
-  local path
+  local path write=put
   [ -n "$renew$names" ] || return 0
   or_reject kubeadm_on_copy "$copy" "$stored" certs renew "${renew:-apiserver}"
   # A renewed certificate keeps its names.
   if [ -n "$names" ]; then
     rm -- "$copy"/pki/apiserver.{crt,key}
     or_reject kubeadm_on_copy "$copy" "$stored" init phase certs apiserver
+  elif (($(expiry_in "$copy") > $(expiry_in "$home/saved/kubernetes"))); then
+    # A rollback keeps these: the old ones may have expired by then.
+    write=replace_file
   fi
   while IFS= read -r -d '' path; do
-    cmp -s {"$copy",/etc/kubernetes}"$path" || put {"$copy",/etc/kubernetes}"$path"
+    cmp -s {"$copy",/etc/kubernetes}"$path" || "$write" {"$copy",/etc/kubernetes}"$path"
   done < <(paths_in "$copy")
+  copy_kubeconfig
 }
