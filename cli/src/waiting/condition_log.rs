@@ -16,6 +16,12 @@ pub(super) struct Line {
     pub(super) is_milestone: bool,
 }
 
+impl Line {
+    pub(super) fn is_obstacle(&self) -> bool {
+        WAITING_REASONS.iter().any(|reason| self.text.starts_with(reason))
+    }
+}
+
 /// The last known conditions of all objects, and the messages that were printed.
 #[derive(Debug, Default)]
 pub(super) struct ConditionLog {
@@ -36,7 +42,7 @@ impl ConditionLog {
                 continue;
             }
             // Conditions that are not true yet when an object first appears are not changes.
-            if !first || condition.status == "True" {
+            if !first || condition.status == "True" || WAITING_REASONS.contains(&condition.reason.as_str()) {
                 texts.extend(describe(key, condition).map(|text| (text, is_milestone(key, condition))));
             }
         }
@@ -78,11 +84,12 @@ fn is_milestone(key: &Key, found: &Condition) -> bool {
         condition::READY => key.kind == "DevMachine",
         condition::ADDONS_READY => found.status == "True",
         condition::STALLED => true,
-        _ => {
-            MULTILINE_REASONS.contains(&found.reason.as_str())
-                || WAITING_REASONS.contains(&found.reason.as_str())
-        }
+        _ => needs_attention(&found.reason),
     }
+}
+
+fn needs_attention(reason: &str) -> bool {
+    MULTILINE_REASONS.contains(&reason) || WAITING_REASONS.contains(&reason)
 }
 
 /// Reasons that can last until the user acts, although the object is not stalled.
@@ -100,8 +107,7 @@ fn describe(key: &Key, condition: &Condition) -> Option<String> {
         _ if reason == "NotObserved" => return None,
         _ => {}
     }
-    let message =
-        if MULTILINE_REASONS.contains(&reason.as_str()) { message.clone() } else { truncate(message) };
+    let message = if needs_attention(reason) { message.clone() } else { truncate(message) };
     let suffix = if message.is_empty() { String::new() } else { format!(": {message}") };
     Some(if status == "True" { format!("{type_}{suffix}") } else { format!("{reason}{suffix}") })
 }

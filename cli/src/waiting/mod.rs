@@ -142,14 +142,15 @@ fn change_of<K: HasState>(event: watcher::Event<K>) -> Option<Change> {
     }
 }
 
-/// Records a change, and returns its lines. What happened before the command began has none.
+/// Records a change, and returns its lines. What happened before the command began has none, unless it is still in the way.
 fn apply(change: Change, objects: &mut BTreeMap<Key, State>, log: &mut ConditionLog) -> Vec<Line> {
     let is_old = matches!(&change, Change::Listed(state) if !objects.contains_key(&state.key));
     match change {
         Change::Listed(state) | Change::Updated(state) => {
-            let lines = log.lines_for(&state);
+            let mut lines = log.lines_for(&state);
+            lines.retain(|line| !is_old || line.is_obstacle());
             objects.insert(state.key.clone(), state);
-            if is_old { Vec::new() } else { lines }
+            lines
         }
         Change::Deleted(key) => {
             objects.remove(&key);
@@ -210,6 +211,20 @@ fn describe(expected: &[Key], type_: &str, objects: &BTreeMap<Key, State>) -> St
 mod tests {
     use super::*;
     use crate::objects::state_with;
+
+    #[test]
+    fn machine_that_never_had_room_says_so_with_the_remedy() {
+        let message = format!("{}: delete machines", "x".repeat(200));
+        let state =
+            state_with("DevMachine", "InfrastructureReady", "False", "InsufficientCapacity", &message);
+        for change in [Change::Listed(state.clone()), Change::Updated(state)] {
+            let lines = apply(change, &mut BTreeMap::new(), &mut ConditionLog::default());
+            assert!(
+                matches!(&lines[..], [line] if line.is_milestone && line.text.ends_with(&message)),
+                "{lines:?}"
+            );
+        }
+    }
 
     #[test]
     fn state_before_the_command_is_not_news() {

@@ -8,8 +8,10 @@ use seedbed_crds::{
 };
 use seedbed_planner::snapshot::Contents;
 
-use super::objects::{contents, create, delete, take, wait, with_time};
-use crate::{args::CloneArgs, console::Console, error::Error, objects::Key, seed_cluster::SeedCluster};
+use super::objects::{contents, create, delete, take, with_time};
+use crate::{
+    args::CloneArgs, console::Console, error::Error, objects::Key, seed_cluster::SeedCluster, waiting::Waiter,
+};
 
 pub(crate) async fn clone(seed: &SeedCluster, args: &CloneArgs, console: &Console) -> Result<(), Error> {
     console.go_live();
@@ -66,14 +68,13 @@ pub(crate) async fn clone(seed: &SeedCluster, args: &CloneArgs, console: &Consol
         objects.push(format!("NodePool {}", create(seed, pool).await?.name_any()));
     }
     console.print_step("created", &objects.join(", "));
-    for pool in &pools {
-        wait::<NodePool>(seed, &pool.name_any(), condition::READY, args.wait, console).await?;
-    }
-    wait::<DevCluster>(seed, name, condition::READY, args.wait, console).await?;
+    let key = Key::of(&cluster);
+    let pools = pools.iter().map(|pool| Key::new::<NodePool>(&key.namespace, &pool.name_any()));
+    let keys: Vec<Key> = pools.chain([key.clone()]).collect();
+    Waiter { seed, minutes: args.wait.timeout.into(), console }.until(&keys, condition::READY).await?;
     if is_temporary {
         delete(seed, &snapshot.name_any(), args.wait, console).await?;
     }
-    let key = Key::of(&cluster);
     console.print_step(
         "ready",
         &format!("{}; `kubectl seedbed contexts` adds the context {}", key.qualified(), key.context()),
