@@ -1,6 +1,8 @@
 # Makes the etcd member of this machine the only member of a new etcd, with the same data.
 data=/var/lib/etcd manifests=/etc/kubernetes/manifests stopped=/var/lib/seedbed/stopped-manifests
-new=$data/seedbed-rebuilt old=$data/seedbed-before-recovery root=/run/seedbed/etcd-image
+new=$data/seedbed-rebuilt old=$data/seedbed-before-recovery
+# containerd refuses to mount an image at the path of an attempt that was interrupted.
+root=/run/seedbed/etcd-image-$SRANDOM
 # A machine that has not finished its join may have only a part of the data.
 [ -e "$joined" ] || fail "cannot rebuild etcd: this machine has not joined the cluster; nothing was changed"
 # Starts the control plane, also after an attempt that was interrupted at any point.
@@ -36,7 +38,6 @@ start_control_plane
 # The etcdutl of another version may write data that this etcd cannot read. containerd may still be starting.
 mkdir -p "$root" "$stopped"
 retry 300 ctr version >/dev/null
-unmount
 ctr --namespace k8s.io images mount "$(sed -n 's/^ *image: //p' "$manifests/etcd.yaml")" "$root" >/dev/null
 # An interrupted attempt may have replaced the data already.
 if [ ! -e "$old" ]; then

@@ -1,10 +1,12 @@
 # Functions that make the data of one control plane a new etcd, which the others join. Its revisions are higher than all earlier ones.
-data=/var/lib/etcd manifest=/etc/kubernetes/manifests/etcd.yaml image=$work/etcd-image
+data=/var/lib/etcd manifest=/etc/kubernetes/manifests/etcd.yaml
 # The data has this file once it belongs to this machine.
 ours=$data/member/seedbed-$machine
 
 mount_etcd_image() {
-  mkdir -p "$image"
+  local image
+  # containerd refuses the path of an attempt that was interrupted.
+  image=$(mktemp --directory "$work/etcd-image-XXXXXX")
   ctr --namespace k8s.io images mount "$(sed -n 's/^ *image: //p' "$manifest")" "$image" >/dev/null
   PATH=$image/usr/local/bin:$PATH
 }

@@ -1,6 +1,7 @@
 # Makes the disks of a snapshot a node of this cluster. $role is first, control-plane or worker. It can run again after a failure or a power
 # cut.
 admin=(kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 20s --cache-dir "$work/cache")
+export CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=true
 phase() { printf 'seedbed: phase %s\nafter %s s\n' "$1" "$SECONDS"; }
 
 # Lets containerd finish what the kubelet has asked for. A container whose start is canceled leaves a cgroup, for which each later start of
@@ -21,8 +22,14 @@ stop_kubelet() {
 # from the start of the API server until the objects are right, but not for long: the API server may need another pod.
 never=$((1 << 30))
 kubelet_rests_until=$never
-start_kubelet() { systemctl start kubelet.service && kubelet_rests_until=$never; }
-rest_kubelet() { stop_kubelet && kubelet_rests_until=$((SECONDS + 30)); }
+start_kubelet() { unreachable_services delete && systemctl start kubelet.service && kubelet_rests_until=$never; }
+rest_kubelet() { unreachable_services add && stop_kubelet && kubelet_rests_until=$((SECONDS + 30)); }
+
+# unreachable_services add|delete: without kube-proxy, the API server would wait for a timeout of each webhook and aggregated API.
+unreachable_services() {
+  [ "$role" = first ] || return 0
+  ip route "$1" unreachable "$(sed -n 's/^ *- --service-cluster-ip-range=//p' /etc/kubernetes/manifests/kube-apiserver.yaml)" 2>/dev/null || true
+}
 
 # wait_for PROBLEM COMMAND...: runs the command until it succeeds.
 wait_for() {
@@ -51,9 +58,9 @@ listens() { timeout 1 bash -c ": <\"/dev/tcp/$1/$2\""; }
 
 api_server_is_ready() { listens "$api_server" 6443 && "${admin[@]}" get --raw /readyz; }
 
-# The first control plane changes this ConfigMap after that of kube-proxy.
+# The first control plane changes this ConfigMap after that of kube-proxy. On the others, kubelet.conf names their own API server.
 has_new_configuration() {
-  listens "$api_server" 6443 && kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout 20s \
+  listens "$api_server" 6443 && kubectl --kubeconfig /etc/kubernetes/kubelet.conf --server "https://$endpoint:6443" --request-timeout 20s \
     get --raw /api/v1/namespaces/kube-system/configmaps/kubeadm-config | grep -F "controlPlaneEndpoint: $endpoint:"
 }
 
@@ -74,7 +81,7 @@ rename_hosts() {
 }
 
 mkdir -p "$work"
-unmount() { ctr --namespace k8s.io images unmount --rm "$work/etcd-image" >/dev/null 2>&1 || true; }
+unmount() { for folder in "$work"/etcd-image*; do ctr --namespace k8s.io images unmount --rm "$folder" >/dev/null 2>&1 || true; done; }
 trap unmount EXIT
 moves=false
 [ "$old_cidr $old_endpoint" = "$node_cidr $endpoint" ] || moves=true
@@ -87,10 +94,7 @@ if $moves; then
   phase addresses
   readdress_files
 fi
-if [ "$role" != worker ]; then
-  unmount
-  mount_etcd_image
-fi
+[ "$role" = worker ] || mount_etcd_image
 if [ "$role" = first ]; then
   phase etcd
   rebuild_etcd
@@ -111,6 +115,9 @@ if [ "$role" = first ]; then
   phase ready
   wait_for 'the API server did not become ready' api_server_is_ready
   phase objects
+  # Requests are many times faster before all pods start. What a webhook refuses now is repeated then.
+  if [ "$old_ingress_domain" = "$ingress_domain" ] || rename_hosts; then renamed=true; else renamed=false; fi
+  if ! $moves || readdress_config_map kube-public cluster-info; then published=true; else published=false; fi
   if $moves; then
     wait_for 'kube-proxy did not get the new address' readdress_config_map kube-system kube-proxy
     wait_for 'kubeadm-config did not get the new address' readdress_config_map kube-system kubeadm-config
@@ -119,10 +126,10 @@ if [ "$role" = first ]; then
     for task in $(running_containers kube-proxy); do ctr --namespace k8s.io tasks kill --signal SIGKILL "$task" || true; done
   fi
   start_kubelet
-  ! $moves || wait_for 'cluster-info did not get the new address' readdress_config_map kube-public cluster-info
+  $published || wait_for 'cluster-info did not get the new address' readdress_config_map kube-public cluster-info
   # The webhook of an ingress controller refuses changes until its pod runs. One that never does must not cost the cluster.
   deadline=$((SECONDS + 180))
-  until [ "$old_ingress_domain" = "$ingress_domain" ] || rename_hosts; do
+  until $renamed || rename_hosts; do
     ((SECONDS < deadline)) || { echo "seedbed: some Ingresses or HTTPRoutes keep the domain $old_ingress_domain" && break; }
     sleep 2
   done
