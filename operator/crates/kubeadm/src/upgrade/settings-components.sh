@@ -17,19 +17,19 @@ reject_if_failing() {
 }
 
 revision_of() { sed -n 's|^    seedbed.dev/revision: ||p' "$manifests/$1.yaml"; }
-# has_restarted NAME OLD: succeeds if another container than OLD runs, and the API server is ready.
+# has_restarted NAME OLD: succeeds if another container than OLD runs, which it stores in $container, and the API server is ready.
 has_restarted() {
-  local found
-  found=$(running_containers "$1") && [ -n "$found" ] && [ "$found" != "$2" ] &&
-    is_listening "$(listen_pattern)" && kubectl get --raw=/readyz --request-timeout 20s >/dev/null 2>"$work/answer"
+  is_listening "$(listen_pattern)" && container=$(running_containers "$1") && [ -n "$container" ] && [ "$container" != "$2" ] &&
+    kubectl get --raw=/readyz --request-timeout 20s >/dev/null 2>"$work/answer"
 }
-is_reported_ready() {
-  local fields='{.metadata.labels.seedbed\.dev/revision} {.status.conditions[?(@.type=="Ready")].status} {.status.containerStatuses[0].containerID}'
-  [ "$(system get pod "$1-$(hostname)" -o "jsonpath=$fields" 2>"$work/answer")" = "$(revision_of "$1") True containerd://$(running_containers "$1")" ]
+# mirror_pod NAME: prints the revision, the container and the condition Ready that the kubelet has reported.
+mirror_pod() {
+  local fields='{.metadata.labels.seedbed\.dev/revision} {.status.containerStatuses[0].containerID} {.status.conditions[?(@.type=="Ready")].status}'
+  system get pod "$1-$(hostname)" -o "jsonpath=$fields" 2>"$work/answer" || true
 }
 # run_manifest NAME FILE: replaces the manifest unless it is that file already, and waits until its pod is Ready.
 run_manifest() {
-  local old='' deadline=$((SECONDS + patience)) report=''
+  local old='' deadline=$((SECONDS + patience)) since='' container grace
   echo "seedbed: phase $1"
   if ! cmp -s "$2" "$manifests/$1.yaml"; then
     old=$(running_containers "$1")
@@ -39,12 +39,17 @@ run_manifest() {
   : >"$work/answer"
   while true; do
     if has_restarted "$1" "$old"; then
-      if is_reported_ready "$1"; then return; fi
-      if ((SECONDS > ${report:=$((SECONDS + patience / 40))})); then restart_kubelet && report=$deadline; fi
+      case $(mirror_pod "$1") in
+        "$(revision_of "$1") containerd://$container True") return ;;
+        # The kubelet has its connection, and a restart would only delay its probes.
+        *"containerd://$container "*) grace=$((patience / 6)) ;;
+        *) grace=$((patience / 40)) ;;
+      esac
+      if ((SECONDS > ${since:=$SECONDS} + grace)); then restart_kubelet && since=$deadline; fi
     fi
     reject_if_failing "$1"
     ((SECONDS < deadline)) || reject "$1 is not ready after $patience s: $(sed 's/\[+\][^ ]* ok\\n//g' "$work/answer" | tail -c 400)"
-    sleep 1
+    sleep 2
   done
 }
 # Restarts the components in $restarts. Only those in $rewrites get a new manifest. The label makes each another pod for the kubelet.
