@@ -224,11 +224,11 @@ reasons! {
     /// A user disconnected the machine from its network.
     Isolated => "To reconnect the machine, set spec.network of the DevMachine to Connected.",
     /// The guest agent does not respond yet.
-    WaitingForGuest => "Wait for the guest to boot. If it takes long, check its console with virsh console.",
+    WaitingForGuest => "Wait for the guest to boot. If it takes long, check its console with kubectl seedbed node console.",
     /// A machine or an add-on waits until the control plane is ready for it.
     WaitingForControlPlane => "Wait for the control plane. Its DevMachine shows the progress.",
     /// kubeadm is running.
-    Bootstrapping => "Wait. After 45 minutes, the machine is Stalled, and the message names the log of the job.",
+    Bootstrapping => "If the message has the error of a component, correct its settings. Otherwise wait: after 45 minutes, the machine is Stalled, and the message names the log of the job.",
     /// kubeadm succeeded.
     BootstrapSucceeded => "Nothing to do.",
     /// kubeadm failed and is retried.

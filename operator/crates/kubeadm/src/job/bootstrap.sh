@@ -113,7 +113,7 @@ phase containerd
 [ ${#authorities[@]} = 0 ] || paste --serial --delimiters='\n' "${authorities[@]}" >> /etc/ssl/certs/ca-certificates.crt
 for call in "${systemctl_calls[@]}"; do
   read -ra words <<<"$call"
-  systemctl "${words[@]}"
+  systemctl "${words[@]}" || fail "systemctl $call failed: $(journalctl "_SYSTEMD_UNIT=${words[-1]%.service}.service" --output cat --lines 3)"
 done
 # kubeadm does not need the pod network.
 [ -z "$pod_network" ] || systemctl --quiet --no-block enable --now "$pod_network"
