@@ -17,8 +17,8 @@ pub struct CachedState {
     pub nodes: Observed<Vec<Arc<Node>>>,
     /// The nodes that are not Ready, with the monotonic time since which the watches have seen that without an outage.
     pub not_ready_since: BTreeMap<String, Duration>,
-    /// The Deployment `kube-system/coredns` without its template; none if it does not exist.
-    pub coredns: Observed<Option<Deployment>>,
+    /// The Deployment `kube-system/coredns`; none if it does not exist.
+    pub coredns: Observed<Option<Availability>>,
     /// The `NetworkPolicies` of all namespaces.
     pub network_policies: Observed<Vec<ObjectName>>,
     /// Objects that nothing acts on. They are listed every few minutes.
@@ -39,6 +39,29 @@ impl CachedState {
             unsupported_workloads: Observed::unknown(reason),
             release_workloads: Observed::unknown(reason),
             api_version: Observed::unknown(reason),
+        }
+    }
+}
+
+/// What the operator keeps of a Deployment, which as a whole takes 5 kB.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Availability {
+    pub is_available: bool,
+    pub available_replicas: i32,
+    pub replicas: i32,
+}
+
+impl From<Deployment> for Availability {
+    fn from(deployment: Deployment) -> Self {
+        let status = deployment.status.unwrap_or_default();
+        Self {
+            is_available: status
+                .conditions
+                .iter()
+                .flatten()
+                .any(|c| c.type_ == "Available" && c.status == "True"),
+            available_replicas: status.available_replicas.unwrap_or(0),
+            replicas: deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1),
         }
     }
 }

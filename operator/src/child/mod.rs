@@ -47,7 +47,7 @@ use seedbed_planner::upgrade::preflight::{ClusterInspection, ControlPlanePod};
 pub use crate::child::addons::{ExistingAddonJob, install_addon, remove_addon};
 pub use crate::child::api_server_version::ApiServerVersion;
 pub use crate::child::argocd_account::ArgoCdToken;
-pub use crate::child::cached_state::{CachedState, ObjectName};
+pub use crate::child::cached_state::{Availability, CachedState, ObjectName};
 pub use crate::child::checks::{CheckJobStatus, check_job_request};
 pub use crate::child::cluster_cache::ClusterCache;
 pub use crate::child::credentials::{ClusterCredentials, ClusterKey};

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use follow::Selection;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
-use k8s_openapi::api::core::v1::{Node, PodTemplateSpec};
+use k8s_openapi::api::core::v1::Node;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::core::{ApiResource, DynamicObject, PartialObjectMeta};
 use kube::{Resource, ResourceExt};
@@ -78,7 +78,7 @@ impl ClusterWatcher {
                 () = self.reflect(
                     Selection { fields: Some("metadata.name=coredns"), ..all(coredns) },
                     |state| &mut state.coredns,
-                    |found| ((), Some(Arc::new(strip_deployment(found)))),
+                    |found: Deployment| ((), Some(found.into())),
                 ) => {}
                 () = self.reflect(
                     all(NetworkPolicy::url_path(&(), None)),
@@ -252,20 +252,6 @@ fn strip_node(mut node: Node) -> Node {
         }
     }
     node
-}
-
-/// Removes the pod template, and fields that change although the state stays the same.
-fn strip_deployment(mut deployment: Deployment) -> Deployment {
-    deployment.metadata.managed_fields = None;
-    deployment.metadata.resource_version = None;
-    if let Some(spec) = &mut deployment.spec {
-        spec.template = PodTemplateSpec::default();
-    }
-    let status = deployment.status.iter_mut();
-    for condition in status.flat_map(|status| status.conditions.iter_mut().flatten()) {
-        condition.last_update_time = None;
-    }
-    deployment
 }
 
 #[cfg(test)]

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Node;
 use seedbed_planner::Observed;
 use seedbed_workloads::{Finding, ReleaseWorkload};
 use tokio::sync::Notify;
 
-use crate::child::{CachedState, ObjectName, nodes};
+use crate::child::{Availability, CachedState, ObjectName, nodes};
 
 /// Duration of an outage after which the last known values expire.
 pub const OUTAGE_GRACE_PERIOD: Duration = Duration::from_secs(30);
@@ -92,7 +91,7 @@ pub struct WatchState {
     /// fewer nodes.
     pub nodes: Tracked<BTreeMap<String, Arc<Node>>>,
     not_ready_since: BTreeMap<String, Duration>,
-    pub coredns: Tracked<BTreeMap<(), Arc<Deployment>>>,
+    pub coredns: Tracked<BTreeMap<(), Availability>>,
     #[allow(clippy::zero_sized_map_values, reason = "one reflector fills all maps")]
     pub network_policies: Tracked<BTreeMap<ObjectName, ()>>,
     pub unsupported_workloads: Tracked<Vec<Finding>>,
@@ -105,11 +104,7 @@ impl WatchState {
         CachedState {
             nodes: self.nodes.value.clone().map(|nodes| nodes.into_values().collect()),
             not_ready_since: self.not_ready_since.clone(),
-            coredns: self
-                .coredns
-                .value
-                .clone()
-                .map(|found| found.into_values().next().map(Arc::unwrap_or_clone)),
+            coredns: self.coredns.value.clone().map(|found| found.into_values().next()),
             network_policies: self.network_policies.value.clone().map(|names| names.into_keys().collect()),
             unsupported_workloads: self.unsupported_workloads.value.clone(),
             release_workloads: self.releases.observed(),

@@ -21,11 +21,7 @@ pub struct PodProblems(BTreeMap<String, Option<String>>);
 impl PodProblems {
     /// Reads the pods of CoreDNS and of the add-ons, if some are not Ready.
     pub async fn read(cluster: &DevCluster, view: &CachedState, child: &dyn ChildCluster) -> Self {
-        let coredns = view.coredns.known().and_then(Option::as_ref).filter(|deployment| {
-            let mut conditions =
-                deployment.status.iter().flat_map(|status| status.conditions.iter().flatten());
-            !conditions.any(|c| c.type_ == "Available" && c.status == "True")
-        });
+        let coredns = view.coredns.known().and_then(Option::as_ref).filter(|found| !found.is_available);
         let coredns = coredns.map(|_| (COREDNS, "kube-system", "k8s-app=kube-dns"));
         let workloads = unready_workloads(cluster, view);
         let workloads =

@@ -382,7 +382,7 @@ mod tests {
             child: None,
             view: CachedState {
                 nodes: Observed::Known(Vec::new()),
-                coredns: Observed::Known(Some(coredns)),
+                coredns: Observed::Known(Some(coredns.into())),
                 ..CachedState::unknown("the test has no cluster")
             },
             child_has_synced: true,

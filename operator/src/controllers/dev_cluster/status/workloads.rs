@@ -40,13 +40,10 @@ pub fn dns(scope: &ClusterScope, initialized: bool) -> ConditionUpdate {
             "Deployment kube-system/coredns does not exist",
         ),
         Observed::Known(Some(deployment)) => {
-            let status = deployment.status.clone().unwrap_or_default();
-            let available =
-                status.conditions.iter().flatten().any(|c| c.type_ == "Available" && c.status == "True");
-            let replicas = deployment.spec.as_ref().and_then(|s| s.replicas).unwrap_or(1);
+            let available = deployment.is_available;
             let message = format!(
-                "{} of {replicas} CoreDNS pods are available",
-                status.available_replicas.unwrap_or(0)
+                "{} of {} CoreDNS pods are available",
+                deployment.available_replicas, deployment.replicas
             );
             let reason = if available { Reason::DNSAvailable } else { Reason::DNSUnavailable };
             ConditionUpdate::new(type_, available, reason, scope.pod_problems.explain(COREDNS, message))
