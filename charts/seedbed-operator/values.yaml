@@ -28,7 +28,7 @@ log:
 # Maximum number of concurrent reconciles per kind.
 concurrency: 16
 
-# The operator uses 75 MB of memory with 100 clusters and 274 MB with 1000 (docs/measurements.md).
+# docs/measurements.md has the memory that the operator uses with 1000 clusters.
 resources:
   requests: {cpu: 50m, memory: 128Mi}
   limits: {memory: 512Mi}
