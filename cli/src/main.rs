@@ -9,6 +9,7 @@ mod error;
 mod objects;
 mod output;
 mod privileges;
+mod reconnect;
 mod redaction;
 mod releases;
 mod script;

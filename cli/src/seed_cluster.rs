@@ -23,6 +23,7 @@ use crate::{
     args::Target,
     error::Error,
     objects::{Key, to_yaml},
+    reconnect::reconnecting,
 };
 
 /// A halted cluster does not refuse connections: nothing answers at its address.
@@ -82,7 +83,7 @@ impl SeedCluster {
 
     fn new(config: Config, instance: Option<Instance>) -> Result<Self, Error> {
         let address = config.cluster_url.authority().map(ToString::to_string).unwrap_or_default();
-        Ok(Self { client: client_of(config)?, instance, address, namespace: None })
+        Ok(Self { client: reconnecting(client_of(config)?), instance, address, namespace: None })
     }
 
     /// Returns a client that ignores `--namespace`.

@@ -2,7 +2,7 @@
 
 use seedbed_seed::OPERATOR_UNIT;
 use seedbed_tests::fixtures::{cluster, delete_clusters, namespace_with_host, wait_until_capacity_blocked};
-use seedbed_tests::{Case, TestContext, eventually};
+use seedbed_tests::{Case, TestContext, eventually, run_command};
 use serde_json::Value;
 
 /// Returns the case that kills the operator.
@@ -14,6 +14,7 @@ pub fn operator_case() -> Case {
 pub fn cases() -> Vec<Case> {
     vec![
         Case::new("restarts: the operator survives a killed API server", operator_survives_killed_apiserver),
+        Case::new("restarts: a command waits for a killed API server", command_survives_killed_apiserver),
         Case::new("restarts: a libvirtd outage deletes nothing", libvirtd_outage_deletes_nothing),
     ]
 }
@@ -63,6 +64,26 @@ async fn operator_survives_killed_apiserver(ctx: TestContext) {
         assert!(!log.contains("panicked"), "{log}");
     }
     delete_clusters(&objects, &["a"]).await;
+}
+
+async fn command_survives_killed_apiserver(ctx: TestContext) {
+    let objects = namespace_with_host(&ctx, "waiting", "10.239.0.0/16").await;
+    objects.create(cluster("a", "waiting")).await.unwrap();
+    wait_until_capacity_blocked(&objects, "a").await;
+    // Without the operator, the finalizer stays and the command has to wait.
+    assert!(ctx.env.instance().stop_unit(OPERATOR_UNIT).unwrap());
+    let mut delete = ctx.env.plugin("cluster");
+    delete.args(["delete", "a", "--yes", "--namespace", "waiting"]);
+    let command = std::thread::spawn(move || run_command(&mut delete));
+    eventually("the cluster is being deleted", async || {
+        let metadata = &objects.get("DevCluster", "a").await["metadata"];
+        metadata.get("deletionTimestamp").map(drop).ok_or_else(|| metadata.to_string())
+    })
+    .await;
+    ctx.env.kill_unit("kube-apiserver").await;
+    ctx.env.restart_stopped();
+    let output = command.join().unwrap().unwrap();
+    assert!(output.contains("deleted"), "{output}");
 }
 
 async fn libvirtd_outage_deletes_nothing(ctx: TestContext) {

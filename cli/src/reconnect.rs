@@ -1,0 +1,68 @@
+//! A client that repeats its reads while the API server restarts, so that a command that waits for the operator keeps waiting.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use http::{Method, Request, Response};
+use kube::{Client, client::Body};
+use tokio::time::{Instant, sleep};
+
+const OUTAGE_TIMEOUT: Duration = Duration::from_mins(2);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Wraps a client. A server that has never answered is probably stopped or the wrong one, so its error comes at once. Writes are not
+/// repeated, because they may have been executed.
+pub(crate) fn reconnecting(client: Client) -> Client {
+    let (namespace, has_answered) = (client.default_namespace().to_owned(), Arc::new(AtomicBool::new(false)));
+    let service = tower::service_fn(move |request: Request<Body>| {
+        let (client, has_answered) = (client.clone(), has_answered.clone());
+        async move {
+            let response = if request.method() == Method::GET && has_answered.load(Ordering::Relaxed) {
+                read(&client, request).await?
+            } else {
+                client.send(request).await?
+            };
+            has_answered.store(true, Ordering::Relaxed);
+            Ok::<_, kube::Error>(response)
+        }
+    });
+    Client::new(service, namespace)
+}
+
+async fn read(client: &Client, request: Request<Body>) -> Result<Response<Body>, kube::Error> {
+    let (head, deadline) = (request.into_parts().0, Instant::now() + OUTAGE_TIMEOUT);
+    loop {
+        match client.send(Request::from_parts(head.clone(), Body::empty())).await {
+            Err(kube::Error::Service(_) | kube::Error::HyperError(_)) if Instant::now() < deadline => {
+                sleep(RETRY_INTERVAL).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Error, ErrorKind};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_reads_after_an_answer_are_repeated() {
+        let mut is_up = [false, true, false, true, false, true].into_iter();
+        let server = tower::service_fn(move |_| {
+            let response = is_up.next().unwrap().then(|| Response::new(Body::empty()));
+            std::future::ready(response.ok_or(Error::from(ErrorKind::ConnectionRefused)))
+        });
+        let client = reconnecting(Client::new(server, "default"));
+        for (method, succeeds) in [("GET", false), ("GET", true), ("GET", true), ("POST", false)] {
+            let request = Request::builder().method(method).body(Body::empty()).unwrap();
+            assert_eq!(client.send(request).await.is_ok(), succeeds, "{method}");
+        }
+    }
+}
