@@ -86,6 +86,7 @@ fn main() -> ExitCode {
     }
     let cases = cases! { mode;
         [SHORT, CONTAINERS, LONG] "hypervisor: passes the conformance suite" => hypervisor::passes_conformance_suite,
+        [SHORT, CONTAINERS] "hypervisor: the same with virtual machines" => hypervisor::virtual_machines_pass_conformance_suite,
         [CONTAINERS, LONG] "guest: runs jobs and survives a power cut" => hypervisor::runs_guest_jobs,
         [CONTAINERS] "guest: the same on an emulated virtual machine" => hypervisor::runs_emulated_guest_jobs,
         [SHORT, CONTAINERS, LONG] "creation: continues after the operator is killed" => creation::survives_killed_operator,

@@ -36,6 +36,11 @@ pub async fn passes_conformance_suite(ctx: TestContext) {
     run_tests(&ctx, machine_type(&ctx), "libvirt", &["passes_the_suite_on_a_real_host"]);
 }
 
+/// Does the same with virtual machines that have empty disks, while the environment's own machines are containers.
+pub async fn virtual_machines_pass_conformance_suite(ctx: TestContext) {
+    run_tests(&ctx, MachineType::Emulated, "libvirt", &["passes_the_suite_on_a_real_host"]);
+}
+
 /// Creates a machine, runs jobs in its guest, and deletes it.
 pub async fn runs_guest_jobs(ctx: TestContext) {
     run_tests(&ctx, machine_type(&ctx), "real_guest", &[]);

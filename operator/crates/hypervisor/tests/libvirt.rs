@@ -58,6 +58,7 @@ async fn test_driver_passes_conformance_suite() {
             "a disconnected guest is connected again",
             "running domains share an attached disk",
             "a snapshot is created, committed and reverted",
+            "the disk of a started domain is copied",
         ],
         "{report}"
     );

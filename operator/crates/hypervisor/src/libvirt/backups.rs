@@ -3,8 +3,8 @@
 //! The copies have the content of the moment at which the job begins, and the guest continues meanwhile. Unlike an external snapshot,
 //! a backup leaves the machine's own volumes as they are, so that copies depend neither on the machine nor on each other.
 
-use std::ffi::CString;
-use std::ptr::null;
+use std::ffi::{CStr, CString};
+use std::ptr::{null, null_mut};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -55,10 +55,7 @@ impl Session {
     }
 
     pub(super) fn finish_backup(&self, domain: &Domain) -> Result<(), HypervisorError> {
-        let state = |flags| {
-            let stats = domain.job_stats(flags).map_err(|error| self.map_error(&error))?;
-            Ok::<_, HypervisorError>((u32::try_from(stats.r#type).unwrap_or_default(), stats.error_message))
-        };
+        let state = |flags| job_state(domain, flags).map_err(|error| self.map_error(&error));
         while state(0)?.0 != sys::VIR_DOMAIN_JOB_NONE {
             sleep(Duration::from_millis(200));
         }
@@ -70,4 +67,25 @@ impl Session {
             ))),
         }
     }
+}
+
+/// Returns the type of the domain's job, and its error. `Domain::job_stats` of virt 0.5 makes a `Vec` of a null pointer if there is no job.
+fn job_state(domain: &Domain, flags: u32) -> Result<(u32, Option<String>), Error> {
+    let (mut type_, mut params, mut count, mut text) = (0, null_mut(), 0, null());
+    // SAFETY: the domain's handle and the variables are valid until the call returns.
+    let result = unsafe {
+        sys::virDomainGetJobStats(domain.as_ptr(), &raw mut type_, &raw mut params, &raw mut count, flags)
+    };
+    if result < 0 {
+        return Err(Error::last_error());
+    }
+    // SAFETY: libvirt has allocated `count` parameters. The text belongs to them, and is copied before they are freed.
+    let message = unsafe {
+        let found =
+            count > 0 && sys::virTypedParamsGetString(params, count, c"errmsg".as_ptr(), &raw mut text) > 0;
+        let message = found.then(|| CStr::from_ptr(text).to_string_lossy().into_owned());
+        sys::virTypedParamsFree(params, count);
+        message
+    };
+    Ok((u32::try_from(type_).unwrap_or_default(), message))
 }
