@@ -370,6 +370,27 @@ fn guest_follows_clock_of_host() {
 }
 
 #[test]
+fn kubelet_waits_once_on_a_copied_disk() {
+    let script = include_str!("../../../../images/guest/rootfs/usr/lib/seedbed/hold-copied-node");
+    let job = JobFiles { files: vec![], script: script.to_owned() };
+    let guest = Guest::new("script-hold", "demo-cp-0");
+    guest.write("/bin/sleep", b"#!/bin/sh\necho waits\n");
+    guest.write("/var/lib/seedbed/domain-uuid", b"");
+    let waits = |container: &str, hardware: &str| {
+        guest.write("/proc/1/environ", format!("TERM=linux\0{container}\0").as_bytes());
+        guest.write("/sys/class/dmi/id/product_uuid", hardware.as_bytes());
+        let output = guest.run(&job);
+        assert!(output.status.success(), "{output:?}");
+        output.stdout == b"waits\n"
+    };
+    assert_eq!(["a", "a", "b", "b"].map(|hardware| waits("", hardware)), [false, false, true, false]);
+    assert!(waits("container_uuid=c", "b"));
+    assert!(!waits("container_uuid=c", "another host"));
+    guest.write("/run/seedbed/resume/output", b"");
+    assert!(!waits("container_uuid=d", "b"), "the job starts the kubelet");
+}
+
+#[test]
 fn scripts_pass_shellcheck() {
     let mut machine = machine("demo-cp-0");
     machine.pre_commands = vec!["echo 'a b'".into()];
