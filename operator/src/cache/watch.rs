@@ -53,25 +53,24 @@ where
         let index = Index::default();
         let updated = index.clone();
         let mut relist = Relist::new(store.clone());
-        let run =
-            reflector(writer, watch.default_backoff().modify(strip_managed_fields)).for_each(move |event| {
-                match event {
-                    Ok(event) => {
-                        let changes = relist.changes(event);
-                        for (object, exists) in &changes {
-                            updated.update(object, *exists, index_keys);
-                        }
-                        for (object, _) in changes {
-                            publisher.send(object);
-                        }
+        let run = reflector(writer, watch.default_backoff().modify(shrink)).for_each(move |event| {
+            match event {
+                Ok(event) => {
+                    let changes = relist.changes(event);
+                    for (object, exists) in &changes {
+                        updated.update(object, *exists, index_keys);
                     }
-                    Err(error) => {
-                        let kind = K::kind(&());
-                        tracing::warn!(%kind, error = watch_message(&error), "watch failed, restarting");
+                    for (object, _) in changes {
+                        publisher.send(object);
                     }
                 }
-                futures::future::ready(())
-            });
+                Err(error) => {
+                    let kind = K::kind(&());
+                    tracing::warn!(%kind, error = watch_message(&error), "watch failed, restarting");
+                }
+            }
+            futures::future::ready(())
+        });
         (Self { store, changes, index }, run)
     }
 
@@ -167,8 +166,10 @@ fn hash_of(value: &impl Debug) -> u64 {
 }
 
 /// Removes the managed fields: the operator never reads them, and they are the largest part of many objects.
-fn strip_managed_fields<K: Resource<DynamicType = ()>>(object: &mut DeserializeGuard<K>) {
+fn shrink<K: Resource<DynamicType = ()> + Clone>(object: &mut DeserializeGuard<K>) {
     object.meta_mut().managed_fields = None;
+    // Lists have grown in steps while they were parsed. Those of a copy have no spare room.
+    *object = object.clone();
 }
 
 fn watch_message(error: &watcher::Error) -> String {

@@ -12,9 +12,7 @@ use std::time::Duration;
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::Store;
 use parking_lot::Mutex;
-use prometheus::{
-    Encoder, HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry, TextEncoder,
-};
+use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry, TextEncoder};
 use seedbed_crds::{ClusterUpgrade, DevCluster, DevMachine, NodePool};
 
 use crate::metrics::hosts::HostGauges;
@@ -149,12 +147,11 @@ impl Metrics {
         self.hosts.remove(name);
     }
 
-    /// Returns all metrics in Prometheus' text format.
-    pub fn render(&self) -> Result<String, prometheus::Error> {
+    /// Returns all metrics in Prometheus' text format, in parts that are rendered when they are needed.
+    pub fn render(&self) -> Result<impl Iterator<Item = String> + Send + use<>, prometheus::Error> {
         self.process.update();
-        let mut text = self.objects.lock().as_ref().map(Objects::render).unwrap_or_default().into_bytes();
-        TextEncoder::new().encode(&self.registry.gather(), &mut text)?;
-        String::from_utf8(text).map_err(|error| prometheus::Error::Msg(error.to_string()))
+        let own = TextEncoder::new().encode_to_string(&self.registry.gather())?;
+        Ok(self.objects.lock().as_ref().map(Objects::render).into_iter().flatten().chain([own]))
     }
 
     /// Returns the content type of [`Self::render`].
@@ -199,9 +196,9 @@ mod tests {
         };
         changes.apply_watcher_event(&Event::Apply(cluster("False")));
         let unwell = r#"unwell_since_timestamp_seconds{name="demo",namespace="default",reason="AsExpected",type="Ready"} 1767225600"#;
-        assert!(metrics.render().unwrap().contains(unwell));
+        assert!(metrics.render().unwrap().collect::<String>().contains(unwell));
         changes.apply_watcher_event(&Event::Apply(cluster("True")));
-        let text = metrics.render().unwrap();
+        let text = metrics.render().unwrap().collect::<String>();
         assert!(!text.contains("unwell"), "{text}");
         assert!(text.contains(r#"time_to_ready_seconds{name="demo",namespace="default"} 70"#), "{text}");
         assert!(text.contains(&line("True", 1)), "{text}");
@@ -213,7 +210,7 @@ mod tests {
             "{text}"
         );
         changes.apply_watcher_event(&Event::Delete(cluster("True")));
-        assert!(!metrics.render().unwrap().contains("demo"));
+        assert!(!metrics.render().unwrap().collect::<String>().contains("demo"));
     }
 
     #[test]
@@ -229,7 +226,7 @@ mod tests {
         let (upgrades, mut changes) = reflector::store();
         metrics.register_objects(reflector::store().0, reflector::store().0, reflector::store().0, upgrades);
         changes.apply_watcher_event(&Event::Apply(DeserializeGuard(Ok(upgrade.unwrap()))));
-        let text = metrics.render().unwrap();
+        let text = metrics.render().unwrap().collect::<String>();
         for (severity, number) in [("Error", 1), ("Unknown", 0), ("Warning", 0)] {
             let line = format!(
                 r#"seedbed_clusterupgrade_findings{{cluster="demo",name="next",namespace="default",severity="{severity}"}} {number}"#
@@ -266,7 +263,7 @@ mod tests {
         metrics.register_objects(reflector::store().0, reflector::store().0, reflector::store().0, upgrades);
         changes.apply_watcher_event(&Event::Apply(upgrade("next", false)));
         changes.apply_watcher_event(&Event::Apply(upgrade("plan", true)));
-        let text = metrics.render().unwrap();
+        let text = metrics.render().unwrap().collect::<String>();
         for line in [
             r#"seedbed_clusterupgrade_status_phase{cluster="demo",from="v1.35.4",name="next",namespace="default",phase="Soak",to="v1.36.3"} 1"#,
             r#"seedbed_clusterupgrade_status_condition{cluster="demo",name="next",namespace="default",reason="AsExpected",status="False",type="Stalled"} 1"#,

@@ -38,20 +38,35 @@ pub(super) struct Objects {
 }
 
 impl Objects {
-    pub(super) fn render(&self) -> String {
-        Family::join(self.clusters().into_iter().chain(self.machines_and_pools()).chain(self.upgrades()))
+    pub(super) fn render(&self) -> impl Iterator<Item = String> + Send + use<> {
+        let others = self.clusters().into_iter().chain(self.machines_and_pools()).chain(self.upgrades());
+        self.cluster_conditions().chain([Family::join(others)])
     }
 
-    fn clusters(&self) -> [Family; 4] {
+    /// Renders one cluster at a time: these series are nine tenths of the text, and megabytes with a thousand clusters.
+    fn cluster_conditions(&self) -> impl Iterator<Item = String> + Send + use<> {
+        let mut family = Family::gauge(
+            "seedbed_devcluster_status_condition",
+            "Conditions of DevClusters: 1 for the current status, 0 for the others.",
+            &["name", "namespace", "reason", "status", "type"],
+        );
+        self.clusters.state().into_iter().filter_map(move |cluster| {
+            let cluster = cluster.0.as_ref().ok()?;
+            let (namespace, name) = (cluster.namespace()?, cluster.name_any());
+            for condition in &cluster.status.as_ref()?.conditions {
+                for (status, value) in statuses(condition) {
+                    family.add([&name, &namespace, &condition.reason, status, &condition.type_], value);
+                }
+            }
+            Some(family.take())
+        })
+    }
+
+    fn clusters(&self) -> [Family; 3] {
         let mut info = Family::gauge(
             "seedbed_devcluster_info",
             "DevClusters with their version and host; always 1.",
             &["host", "name", "namespace", "version"],
-        );
-        let mut conditions = Family::gauge(
-            "seedbed_devcluster_status_condition",
-            "Conditions of DevClusters: 1 for the current status, 0 for the others.",
-            &["name", "namespace", "reason", "status", "type"],
         );
         let mut unwell = Family::gauge(
             "seedbed_devcluster_unwell_since_timestamp_seconds",
@@ -66,11 +81,6 @@ impl Objects {
         for_each(&self.clusters, |cluster, namespace, name| {
             info.add([cluster.host().unwrap_or_default(), name, namespace, &cluster.spec.version], 1.0);
             let Some(status) = &cluster.status else { return };
-            for condition in &status.conditions {
-                for (status, value) in statuses(condition) {
-                    conditions.add([name, namespace, &condition.reason, status, &condition.type_], value);
-                }
-            }
             if let Some(cause) = unwell_because(&status.conditions) {
                 let since = float(cause.last_transition_time.0.as_second());
                 unwell.add([name, namespace, &cause.reason, &cause.type_], since);
@@ -80,7 +90,7 @@ impl Objects {
                     .add([name, namespace], float((ready.0.as_second() - created.0.as_second()).max(0)));
             }
         });
-        [conditions, info, unwell, time_to_ready]
+        [info, unwell, time_to_ready]
     }
 
     fn machines_and_pools(&self) -> [Family; 4] {

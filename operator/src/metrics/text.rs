@@ -42,11 +42,15 @@ impl Family {
         let _ = writeln!(text, "{end} {value}");
     }
 
+    /// Returns the text since the last call.
+    pub fn take(&mut self) -> String {
+        std::mem::take(&mut self.text)
+    }
+
     /// Returns the text of all families that have series.
     pub fn join(families: impl IntoIterator<Item = Self>) -> String {
         let texts = families.into_iter().map(|family| family.text);
-        // The first text is extended, and not copied: it can have megabytes.
-        texts.filter(|text| text.lines().nth(2).is_some()).reduce(|all, text| all + &text).unwrap_or_default()
+        texts.filter(|text| text.lines().nth(2).is_some()).collect()
     }
 }
 

@@ -1,16 +1,18 @@
 //! HTTP server for `/metrics`, `/targets`, `/livez` and `/readyz`.
 
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
+use axum::body::Body;
 use axum::extract::connect_info::Connected;
 use axum::extract::{ConnectInfo, Path, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::serve::IncomingStream;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use tokio::net::TcpListener;
 
 use crate::health::Health;
@@ -77,7 +79,10 @@ fn router(metrics: Arc<Metrics>, health: Arc<Health>) -> Router {
 
 async fn metrics(State(state): State<AppState>) -> Response {
     match state.metrics.render() {
-        Ok(text) => ([(header::CONTENT_TYPE, Metrics::content_type())], text).into_response(),
+        Ok(parts) => {
+            let body = Body::from_stream(futures::stream::iter(parts.map(Ok::<_, Infallible>)));
+            ([(header::CONTENT_TYPE, Metrics::content_type())], body).into_response()
+        }
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
@@ -91,8 +96,9 @@ async fn targets(State(state): State<AppState>, ConnectInfo(own): ConnectInfo<Ow
         let instance = format!("{}/{}", target.namespace, target.machine.as_ref().unwrap_or(&target.cluster));
         TargetGroup { targets: [address], labels: TargetLabels { path: target.path(), instance, target } }
     };
-    match serde_json::to_string(&targets.into_iter().map(group).collect::<Vec<_>>()) {
-        Ok(text) => ([(header::CONTENT_TYPE, "application/json")], text).into_response(),
+    let mut text = Vec::new();
+    match serde_json::Serializer::new(&mut text).collect_seq(targets.into_iter().map(group)) {
+        Ok(()) => ([(header::CONTENT_TYPE, "application/json")], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
