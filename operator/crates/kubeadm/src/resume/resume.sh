@@ -19,11 +19,12 @@ stop_kubelet() {
 }
 
 # A kubelet that has not reached the API server waits up to 30 s before it asks for its pods again. So that of the first control plane rests
-# from the start of the API server until the objects are right, but not for long: the API server may need another pod.
+# from the start of the API server until the objects are right, but not for long: the API server may need another pod. The time so far shows
+# how slow the machine is. On an emulated one, the API server needs minutes, and fails its probes if all pods start beside it.
 never=$((1 << 30))
 kubelet_rests_until=$never
 start_kubelet() { unreachable_services delete && systemctl start kubelet.service && kubelet_rests_until=$never; }
-rest_kubelet() { unreachable_services add && stop_kubelet && kubelet_rests_until=$((SECONDS + 30)); }
+rest_kubelet() { unreachable_services add && stop_kubelet && kubelet_rests_until=$((SECONDS + 30 + (SECONDS < 300 ? SECONDS : 300))); }
 
 # unreachable_services add|delete: without kube-proxy, the API server would wait for a timeout of each webhook and aggregated API.
 unreachable_services() {
