@@ -27,10 +27,18 @@ fn networks(ctx: &TestContext) -> Vec<String> {
 
 /// Deletes the cluster with `kubectl delete -f` and checks that nothing is left.
 pub async fn leaves_nothing(ctx: TestContext) {
+    let seed = seed_objects(&ctx);
+    // Other instances can have machines of the same names. The names of volumes contain the UID of their machine, and the ID of a
+    // container is that of its process.
+    let machines = seed.list("DevMachine", "").await;
+    let uids: Vec<&str> =
+        machines.iter().map(|machine| machine["metadata"]["uid"].as_str().unwrap()).collect();
+    let with_id = |name: String| (ctx.env.virsh(&["domid", &name]).unwrap().trim().to_owned(), name);
+    let domains: Vec<(String, String)> = list_domains(&ctx).into_iter().map(with_id).collect();
+    assert!(!uids.is_empty() && !domains.is_empty(), "the cluster has no machines");
     ctx.env
         .kubectl(&["delete", "--ignore-not-found", "--wait=false", "-f", sample_manifest().to_str().unwrap()])
         .unwrap();
-    let seed = seed_objects(&ctx);
     wait_for(&ctx, CHANGE_TIMEOUT, "cluster, pool and machines are deleted", async || {
         let mut left = Vec::new();
         for (kind, name) in [("DevCluster", CLUSTER), ("NodePool", POOL)] {
@@ -60,14 +68,20 @@ pub async fn leaves_nothing(ctx: TestContext) {
         let output = ctx.env.seed_cluster.command(program).args(arguments).output().unwrap();
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    let processes = output("ps", &["-eo", "args"]);
-    assert!(!processes.contains("default.demo-"), "a machine is still running: {processes}");
+    let processes = output("ps", &["-ww", "-eo", "pid,args"]);
     let loop_devices = output("losetup", &["--list", "--noheadings", "--output", "BACK-FILE"]);
-    assert!(!loop_devices.contains("default.demo-"), "{loop_devices}");
-    // libvirt leaves an empty cgroup in systemd's hierarchy, which `make down` deletes.
-    let groups =
-        output("find", &["/sys/fs/cgroup", "-name", "*default.demo-*", "-not", "-path", "*/systemd/*"]);
-    assert_eq!(groups, "", "cgroups are left");
+    for uid in uids {
+        assert!(!processes.contains(uid), "a machine is still running: {processes}");
+        assert!(!loop_devices.contains(uid), "{loop_devices}");
+    }
+    for (id, name) in domains {
+        let is_machine = |line: &&str| line.split_whitespace().next() == Some(&id) && line.contains(&name);
+        assert_eq!(processes.lines().find(is_machine), None, "a machine is still running");
+        // libvirt leaves an empty cgroup in systemd's hierarchy, which `make down` deletes.
+        let pattern = format!("*-{id}-{name}*");
+        let groups = output("find", &["/sys/fs/cgroup", "-name", &pattern, "-not", "-path", "*/systemd/*"]);
+        assert_eq!(groups, "", "cgroups are left");
+    }
 }
 
 /// Deletes a cluster with the deletion policy `Retain`. Its machine must keep running.
