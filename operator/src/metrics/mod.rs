@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn memory_of_the_process_is_reported() {
-        let text = Metrics::new().unwrap().render().unwrap();
+        let text = Metrics::new().unwrap().render().unwrap().collect::<String>();
         let line = text.lines().find(|line| line.starts_with("process_resident_memory_bytes ")).unwrap();
         let bytes: f64 = line.rsplit(' ').next().unwrap().parse().unwrap();
         assert!(bytes > 1e6, "{line}");

@@ -59,7 +59,7 @@ impl Operator {
         let process = Process::new(format!("op-{number}"));
         let clock = Arc::new(VirtualClock::starting_at(world.0.dispatcher.started));
         let (stop, stopped) = ShutdownSignal::new();
-        let metrics = Arc::new(Metrics::new().expect("metrics").collect());
+        let metrics = Arc::new(Metrics::new().expect("metrics"));
         let operator = Self { world: world.clone(), process: process.clone(), clock, metrics, stop };
         world.note(&format!("{} starts", process.name()));
         let made = Made::new(&operator);
@@ -85,7 +85,7 @@ impl Operator {
 
     /// Returns what Prometheus would scrape.
     pub fn metrics(&self) -> String {
-        self.metrics.render().expect("metrics")
+        self.metrics.render().expect("metrics").collect()
     }
 
     /// Ends it at once.
