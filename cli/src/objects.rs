@@ -51,6 +51,8 @@ pub(crate) struct State {
     /// Whether the status belongs to the current spec.
     pub(crate) is_current: bool,
     pub(crate) conditions: Vec<Condition>,
+    /// Why the kubelet or a static pod of a machine does not run.
+    pub(crate) component_error: Option<String>,
 }
 
 impl State {
@@ -75,7 +77,7 @@ pub(crate) trait HasState {
 }
 
 macro_rules! has_state {
-    ($($kind:ty),+) => {$(
+    ($($kind:ty $(: $error:ident)?),+) => {$(
         impl HasState for $kind {
             fn state(&self) -> State {
                 let status = self.status.as_ref();
@@ -83,6 +85,7 @@ macro_rules! has_state {
                     key: Key::of(self),
                     is_current: status.is_some_and(|status| status.observed_generation == self.metadata.generation),
                     conditions: status.map(|status| status.conditions.clone()).unwrap_or_default(),
+                    component_error: None$(.or(status.and_then(|status| status.$error.clone())))?,
                 }
             }
         }
@@ -94,7 +97,7 @@ has_state!(
     ClusterSnapshot,
     ClusterUpgrade,
     DevCluster,
-    DevMachine,
+    DevMachine: component_error,
     KubernetesRelease,
     NodePool
 );
@@ -110,7 +113,12 @@ pub(crate) fn state_with(kind: &str, type_: &str, status: &str, reason: &str, me
         "type": type_, "status": status, "reason": reason, "message": message, "lastTransitionTime": "2026-01-01T00:00:00Z",
     });
     let key = Key { kind: kind.to_owned(), namespace: "default".to_owned(), name: "demo-cp-0".to_owned() };
-    State { key, is_current: true, conditions: vec![serde_json::from_value(condition).unwrap()] }
+    State {
+        key,
+        is_current: true,
+        conditions: vec![serde_json::from_value(condition).unwrap()],
+        component_error: None,
+    }
 }
 
 #[cfg(test)]

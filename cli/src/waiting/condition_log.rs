@@ -7,6 +7,8 @@ use seedbed_crds::{Condition, conditions::condition};
 
 use crate::objects::{Key, State};
 
+const WARNING: &str = "warning, ";
+
 /// A line to print.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Line {
@@ -18,7 +20,7 @@ pub(super) struct Line {
 
 impl Line {
     pub(super) fn is_obstacle(&self) -> bool {
-        WAITING_REASONS.iter().any(|reason| self.text.starts_with(reason))
+        WAITING_REASONS.iter().chain([&WARNING]).any(|start| self.text.starts_with(start))
     }
 }
 
@@ -46,6 +48,8 @@ impl ConditionLog {
                 texts.extend(describe(key, condition).map(|text| (text, is_milestone(key, condition))));
             }
         }
+        // It changes no reason, and kubeadm would wait for minutes before it fails.
+        texts.extend(object.component_error.iter().map(|error| (format!("{WARNING}{error}"), true)));
         texts
             .into_iter()
             .filter_map(|(text, is_milestone)| self.deduplicated(&key.name, text, is_milestone))
@@ -67,7 +71,7 @@ impl ConditionLog {
             return None;
         }
         let object = event.regarding.as_ref()?.name.as_ref()?;
-        self.deduplicated(object, format!("warning, {reason}: {}", event.note.as_ref()?), true)
+        self.deduplicated(object, format!("{WARNING}{reason}: {}", event.note.as_ref()?), true)
     }
 
     fn deduplicated(&mut self, object: &str, text: String, is_milestone: bool) -> Option<Line> {
@@ -156,6 +160,18 @@ mod tests {
         assert!(texts(&mut log, &boot).is_empty());
         let done = machine("Bootstrapped", "True", "BootstrapSucceeded", "");
         assert_eq!(texts(&mut log, &done), ["Bootstrapped"]);
+    }
+
+    #[test]
+    fn error_of_a_component_is_shown_while_kubeadm_waits() {
+        let mut log = log_with_known_objects();
+        let mut boot = machine("Bootstrapped", "False", "Bootstrapping", "kubeadm is running");
+        log.lines_for(&boot);
+        boot.component_error = Some("etcd keeps ending: unknown flag".to_owned());
+        let lines = log.lines_for(&boot);
+        assert_eq!(lines[0].text, "warning, etcd keeps ending: unknown flag");
+        assert!(lines[0].is_milestone && lines[0].is_obstacle());
+        assert_eq!(log.lines_for(&boot), []);
     }
 
     #[test]
