@@ -79,6 +79,8 @@ pub fn connect(config: Config, timeout: Duration) -> Result<Connection, kube::Er
         .timer(TokioTimer::new())
         .http2_initial_stream_window_size(WINDOW)
         .http2_initial_connection_window_size(WINDOW * 4)
+        // The table would fill up with dates and audit IDs, each of which holds the whole buffer that it was read into.
+        .http2_header_table_size(0)
         .http2_keep_alive_interval(KEEPALIVE)
         .http2_keep_alive_timeout(KEEPALIVE)
         .build::<_, Body>(connector);
