@@ -415,7 +415,8 @@ fn decide_bootstrap(observed: &MachineObservation) -> Decision {
             start_attempt(observed, joins * MAX_ATTEMPTS + 1)
         }
         Some(BootstrapAttempt { phase: BootstrapPhase::Failed, number }) if is_last_attempt(number) => {
-            stalled(Reason::BootstrapAttemptsExhausted, format!("kubeadm failed {MAX_ATTEMPTS} times"))
+            let job = if observed.resumes { "the start from the disks of the snapshot" } else { "kubeadm" };
+            stalled(Reason::BootstrapAttemptsExhausted, format!("{job} failed {MAX_ATTEMPTS} times"))
         }
         Some(BootstrapAttempt { phase: BootstrapPhase::Failed, number }) => {
             if observed.retry_due {

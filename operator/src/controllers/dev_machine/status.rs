@@ -12,7 +12,7 @@ use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
 use seedbed_planner::decision::Wait;
 use seedbed_planner::effect::Effect as _;
 use seedbed_planner::hibernation::Rest;
-use seedbed_planner::machine::{Decision, Effect, Outage, RESUMING};
+use seedbed_planner::machine::{Decision, Effect, Outage, RESUMING, resumes};
 
 use super::execute::Outcome;
 use super::observe::{self, StatusDetails};
@@ -38,9 +38,12 @@ pub fn build(
         (Decision::Run(effect), Some(blocked)) => {
             ReadySummary::Progressing(Reason::DrainBlocked, format!("{}: {blocked}", effect.describe()))
         }
-        (Decision::Run(Effect::PersistAttempt(_) | Effect::StartJob | Effect::RecordSuccess), _)
-            if machine::is_resuming(&scope.machine) =>
-        {
+        (
+            Decision::Run(
+                Effect::PersistAttempt(_) | Effect::StartJob | Effect::RecordSuccess | Effect::RecordFailure,
+            ),
+            _,
+        ) if machine::is_resuming(&scope.machine) => {
             ReadySummary::Progressing(Reason::Bootstrapping, RESUMING.to_owned())
         }
         // A rotation of the certificate is routine.
@@ -55,7 +58,7 @@ pub fn build(
     };
     let mut updates = summary.conditions();
     updates.push(infrastructure(details, decision, is_deleting, bootstrap.is_some()));
-    updates.push(bootstrapped(bootstrap.as_ref(), decision));
+    updates.push(bootstrapped(bootstrap.as_ref(), decision, scope.machine.spec.source.is_some()));
     updates.push(node_ready(details, decision));
     let generation = scope.machine.metadata.generation;
     let shutdown_started_at = old
@@ -254,7 +257,11 @@ fn infrastructure(
     }
 }
 
-fn bootstrapped(bootstrap: Option<&BootstrapStatus>, decision: &Decision) -> ConditionUpdate {
+fn bootstrapped(
+    bootstrap: Option<&BootstrapStatus>,
+    decision: &Decision,
+    has_source: bool,
+) -> ConditionUpdate {
     let type_ = condition::BOOTSTRAPPED;
     let Some(bootstrap) = bootstrap else {
         return match decision {
@@ -267,14 +274,17 @@ fn bootstrapped(bootstrap: Option<&BootstrapStatus>, decision: &Decision) -> Con
         };
     };
     let log = || bootstrap.message.clone().unwrap_or_default();
+    let (running, succeeded) = if has_source && resumes(bootstrap.attempt) {
+        (RESUMING, "the node started from the disks of the snapshot")
+    } else {
+        ("kubeadm is running", "kubeadm succeeded")
+    };
     match bootstrap.phase {
-        BootstrapPhase::Succeeded => {
-            ConditionUpdate::new(type_, true, Reason::BootstrapSucceeded, "kubeadm succeeded")
-        }
+        BootstrapPhase::Succeeded => ConditionUpdate::new(type_, true, Reason::BootstrapSucceeded, succeeded),
         BootstrapPhase::Started => {
             let message = match decision {
                 Decision::Wait(wait) if wait.reason == Reason::Bootstrapping => wait.message.clone(),
-                _ => "kubeadm is running".to_owned(),
+                _ => running.to_owned(),
             };
             ConditionUpdate::new(
                 type_,

@@ -68,6 +68,8 @@ async fn restore_keeps_addresses_and_can_be_undone() {
     let undo = restore_to(&env, "back", "first").await;
     assert!(has(&env, "before") && !has(&env, "after"));
     assert_eq!(addresses(), before);
+    let conditions = env.get("DevMachine", "demo-cp-0").unwrap()["status"]["conditions"].to_string();
+    assert!(conditions.contains("started from the disks") && !conditions.contains("kubeadm"), "{conditions}");
     until_nodes(&env, "demo", "3/3").await;
     restore_to(&env, "forth", &undo).await;
     assert!(has(&env, "after"));
