@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use seedbed_crds::{
-    KubeadmDocument::{ClusterConfiguration, InitConfiguration, JoinConfiguration, KubeletConfiguration},
+    KubeadmDocument::{
+        self, ClusterConfiguration, InitConfiguration, JoinConfiguration, KubeletConfiguration,
+    },
     KubeadmPatch,
 };
 use serde_json::{Value, json};
@@ -68,6 +70,16 @@ impl<'a> Draft<'a> {
                 self.spec()["network"][field] = range.into();
             }
         }
+    }
+
+    /// Returns true if a patch of the cluster has an argument with this name.
+    pub(super) fn has_argument(&self, target: KubeadmDocument, name: &str) -> bool {
+        self.settings.iter().any(|setting| setting.target == target && setting.item.value["name"] == name)
+    }
+
+    /// Adds a setting of the cluster that its patches override.
+    pub(super) fn add_default(&mut self, setting: Setting<'a>) {
+        self.settings.insert(0, setting);
     }
 
     pub(super) fn add_name_of_api_server(&mut self, name: &str) {

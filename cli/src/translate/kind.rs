@@ -20,7 +20,6 @@ pub(super) fn read<'a>(mut file: Fields<'a>, read: ReadMounted) -> Draft<'a> {
     draft.blueprint.name = file.take("name").text().or_else(|| Some("kind".to_owned()));
     draft.spec()["addons"] = json!([{"name": "local-path-provisioner"}]);
     networking(file.take("networking").fields(), &mut draft);
-    feature_gates(&file.take("featureGates"), &mut draft);
     if let Some(apis) = joined(&file.take("runtimeConfig")) {
         draft.add(
             Setting::argument(ClusterConfiguration, &["apiServer", "extraArgs"], "runtime-config", &apis),
@@ -60,6 +59,7 @@ pub(super) fn read<'a>(mut file: Fields<'a>, read: ReadMounted) -> Draft<'a> {
             }
         }
     }
+    feature_gates(&file.take("featureGates"), &mut draft);
     draft
 }
 
@@ -111,15 +111,24 @@ fn joined<'a>(map: &Item<'a>) -> Option<Item<'a>> {
 fn feature_gates<'a>(gates: &Item<'a>, draft: &mut Draft<'a>) {
     let Some(argument) = joined(gates) else { return };
     gates.note("the cluster does not start if its version of Kubernetes no longer has one of them");
+    if !draft.has_argument(ClusterConfiguration, "feature-gates") {
+        for (name, value) in gates.entries() {
+            value.flag().inspect(|is_on| draft.spec()["featureGates"][name] = json!(is_on));
+        }
+        return;
+    }
+    // A patch gives one component other gates, which the operator refuses beside the field.
     for component in ["apiServer", "controllerManager", "scheduler"] {
-        draft.add(
-            Setting::argument(ClusterConfiguration, &[component, "extraArgs"], "feature-gates", &argument),
-            None,
-        );
+        draft.add_default(Setting::argument(
+            ClusterConfiguration,
+            &[component, "extraArgs"],
+            "feature-gates",
+            &argument,
+        ));
     }
     for (name, value) in gates.entries() {
         for target in [KubeletConfiguration, KubeProxyConfiguration] {
-            draft.add(Setting::new(target, &["featureGates", &name], value.clone()), None);
+            draft.add_default(Setting::new(target, &["featureGates", &name], value.clone()));
         }
     }
 }

@@ -49,9 +49,17 @@ fn equal_workers_share_a_pool() {
 }
 
 #[test]
-fn gates_reach_every_component() {
+fn gates_become_one_field() {
+    let (blueprint, lost) = translated(&format!("{KIND}featureGates: {{A: true, B: false, C: maybe}}"));
+    assert_eq!(blueprint.spec["featureGates"], json!({"A": true, "B": false}));
+    assert_eq!((&blueprint.spec["kubeadm"], lost), (&Value::Null, vec!["featureGates.C".to_owned()]));
+}
+
+#[test]
+fn patch_gives_one_component_other_gates() {
     let (blueprint, _) = translated(&format!(
-        "{KIND}featureGates: {{A: true, B: false}}\nruntimeConfig: {{api/beta: 'true'}}"
+        "{KIND}featureGates: {{A: true, B: false}}\nruntimeConfig: {{api/beta: 'true'}}
+kubeadmConfigPatches: ['{{kind: ClusterConfiguration, controllerManager: {{extraArgs: {{feature-gates: C=true}}}}}}']"
     ));
     let gates = json!({"name": "feature-gates", "value": "A=true,B=false"});
     let cluster = patch(&blueprint.spec, "ClusterConfiguration");
@@ -60,6 +68,11 @@ fn gates_reach_every_component() {
         json!([gates, {"name": "runtime-config", "value": "api/beta=true"}])
     );
     assert_eq!(cluster["scheduler"]["extraArgs"], json!([gates]));
+    assert_eq!(
+        cluster["controllerManager"]["extraArgs"],
+        json!([{"name": "feature-gates", "value": "C=true"}])
+    );
+    assert_eq!(blueprint.spec["featureGates"], Value::Null);
     assert_eq!(
         patch(&blueprint.spec, "KubeletConfiguration"),
         json!({"featureGates": {"A": true, "B": false}})
