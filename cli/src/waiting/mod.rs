@@ -61,7 +61,7 @@ impl Waiter<'_> {
         self.until(std::slice::from_ref(cluster), condition::ADDONS_READY).await
     }
 
-    /// Waits until this condition is true for all expected objects. Fails if one is stalled, because it then needs action by the user.
+    /// Waits until this condition is true for all expected objects. Fails if one is deleted, or is stalled and so needs the user.
     pub(crate) async fn until(&self, expected: &[Key], type_: &str) -> Result<(), Error> {
         let mut changes = select_all(expected.iter().flat_map(|key| self.watches(key)));
         let started = Instant::now();
@@ -83,6 +83,12 @@ impl Waiter<'_> {
                 return Err(Error::NotReady { minutes: self.minutes, last, more });
             }
             let Ok(Some(change)) = timeout(Duration::from_secs(1), changes.next()).await else { continue };
+            if let Change::Deleted(key) = &change
+                && expected.contains(key)
+            {
+                let message = "it was deleted while this command waited for it".to_owned();
+                return Err(Error::Unfinished { object: key.for_kubectl(), message });
+            }
             for Line { object, text, is_milestone } in apply(change, &mut objects, &mut log) {
                 if is_milestone {
                     self.console.print_step(&object, &text);
