@@ -37,7 +37,7 @@ build_state() {
 # Typical build times with two cores, by cache label.
 usual_time() {
   case $1 in
-    go-kubernetes-*) printf '5 to 15 min' ;;
+    go-kubernetes-* | conformance-v*) printf '5 to 15 min' ;;
     go-coredns-* | go-containerd-* | guest-base-*) printf '1 to 4 min' ;;
     download-* | pack) printf 'a minute at 10 MB/s' ;;
     addon-* | flannel) printf '2 to 10 min' ;;
