@@ -28,7 +28,7 @@ use crate::child::{
     ApiServerVersion, ArgoCdToken, CachedState, CheckJobStatus, ChildCluster, ChildClusterError,
     ClusterCredentials, ClusterKey, EvictionResult, ExistingAddonJob, IngressCertificate, JobRef, JobRequest,
     NodeSettings, PodRef, ServingRequest, addons, api_server_version, argocd_account, checks,
-    ingress_certificate, inspection, jobs, node_requests, pod_problems, pod_states, pods,
+    ingress_certificate, inspection, jobs, node_requests, pod_problems, pod_readiness, pod_states, pods,
     serving_certificates, token, workloads,
 };
 use crate::kube_ext::client::{self, Connection};
@@ -141,6 +141,22 @@ impl ChildCluster for KubeChildCluster {
         serving_certificates::approve(&self.connection.client(), request)
             .await
             .map_err(self.error("approve a CertificateSigningRequest"))
+    }
+
+    async fn has_stale_pods(&self, node: &str, started: Timestamp) -> Result<bool, ChildClusterError> {
+        pod_readiness::any_is_stale(&self.connection.client(), node, started)
+            .await
+            .map_err(self.error("list pods"))
+    }
+
+    async fn has_only_unready_pods(
+        &self,
+        namespace: &str,
+        selector: &str,
+    ) -> Result<bool, ChildClusterError> {
+        pod_readiness::all_are_unready(&self.connection.client(), namespace, selector)
+            .await
+            .map_err(self.error("list pods"))
     }
 
     async fn pod_problem(

@@ -20,6 +20,7 @@ mod kube_child_cluster;
 mod node_requests;
 pub mod nodes;
 mod pod_problems;
+mod pod_readiness;
 mod pod_states;
 mod pods;
 mod scrape;
@@ -147,6 +148,13 @@ pub trait ChildCluster: Send + Sync + 'static {
     /// Describes one of the pods with these labels that is not Ready, if Kubernetes says why.
     async fn pod_problem(&self, namespace: &str, selector: &str)
     -> Result<Option<String>, ChildClusterError>;
+
+    /// Returns true if a pod on the node still counts as Ready with a container from before the machine was `started`.
+    async fn has_stale_pods(&self, node: &str, started: Timestamp) -> Result<bool, ChildClusterError>;
+
+    /// Returns true if pods with these labels exist, and none is Ready.
+    async fn has_only_unready_pods(&self, namespace: &str, selector: &str)
+    -> Result<bool, ChildClusterError>;
 
     /// Cordons the node. Returns true if the node was changed.
     async fn cordon(&self, name: &str) -> Result<bool, ChildClusterError>;

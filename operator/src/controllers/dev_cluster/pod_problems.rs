@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 
 use seedbed_crds::DevCluster;
-use seedbed_planner::pod_network;
+use seedbed_planner::{Observed, pod_network};
 use seedbed_workloads::{ReleaseWorkload, unready};
 
 use crate::child::{CachedState, ChildCluster};
 
 /// The key of CoreDNS in [`PodProblems`].
 pub const COREDNS: &str = "Deployment kube-system/coredns";
+
+const COREDNS_PODS: &str = "k8s-app=kube-dns";
 
 /// How many workloads are asked. The first ones usually explain the others.
 const MAX_WORKLOADS: usize = 4;
@@ -22,7 +24,7 @@ impl PodProblems {
     /// Reads the pods of CoreDNS and of the add-ons, if some are not Ready.
     pub async fn read(cluster: &DevCluster, view: &CachedState, child: &dyn ChildCluster) -> Self {
         let coredns = view.coredns.known().and_then(Option::as_ref).filter(|found| !found.is_available);
-        let coredns = coredns.map(|_| (COREDNS, "kube-system", "k8s-app=kube-dns"));
+        let coredns = coredns.map(|_| (COREDNS, "kube-system", COREDNS_PODS));
         let workloads = unready_workloads(cluster, view);
         let workloads =
             workloads.iter().map(|(_, found)| (&*found.object, &*found.namespace, &*found.selector));
@@ -49,6 +51,17 @@ impl PodProblems {
     }
 }
 
+/// Corrects the view if the pods of CoreDNS contradict their Deployment. After a restart of the control plane, its status stays as it was
+/// until kube-controller-manager has its lease.
+pub async fn confirm_dns(view: &mut CachedState, child: &dyn ChildCluster) {
+    if let Observed::Known(Some(dns)) = &mut view.coredns
+        && dns.is_available
+        && child.has_only_unready_pods("kube-system", COREDNS_PODS).await.is_ok_and(|found| found)
+    {
+        (dns.is_available, dns.available_replicas) = (false, 0);
+    }
+}
+
 /// Returns the workloads of the cluster's add-ons and pod network whose pods are not all Ready, each with the name of its add-on.
 pub fn unready_workloads<'a>(
     cluster: &'a DevCluster,
@@ -66,7 +79,6 @@ pub fn unready_workloads<'a>(
 
 #[cfg(test)]
 mod tests {
-    use seedbed_planner::Observed;
     use serde_json::json;
 
     use super::*;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use seedbed_crds::conditions::condition;
 use seedbed_crds::{ClusterSettings, DevCluster, DevMachine, HypervisorHost, NodePool};
 use seedbed_hypervisor::{Hypervisor, Owner};
 use seedbed_planner::allocation::Allocations;
@@ -10,7 +11,7 @@ use seedbed_planner::local_volumes::LocalVolumes;
 use seedbed_planner::peers::{self, Peers};
 use seedbed_planner::{Observed, names};
 
-use super::pod_problems::PodProblems;
+use super::pod_problems::{PodProblems, confirm_dns};
 use crate::cache::live;
 use crate::child::{CachedState, ChildCluster};
 use crate::cluster_state::allocations::StoredAllocations;
@@ -20,6 +21,7 @@ use crate::reconcile::snapshots::{self, Source};
 use crate::reconcile::{ControllerContext, local_volumes};
 use crate::render::ClusterConfig;
 use crate::resources::cluster::{applied_settings, has_addons, is_initialized};
+use crate::resources::conditions::HasConditions;
 use crate::resources::{machine, timing_profile, upgrade};
 
 /// A cluster with the objects that it references.
@@ -143,7 +145,7 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
         machines = live::machines(&ctx.client, &cluster).await?;
     }
     machines.iter().try_for_each(machine::check_format)?;
-    let (child, view) = match ctx.child_clients.client_for(&cluster, stored.as_ref()).await {
+    let (child, mut view) = match ctx.child_clients.client_for(&cluster, stored.as_ref()).await {
         Ok(Some(child)) => {
             if has_addons(&cluster) {
                 child.watch_releases();
@@ -158,6 +160,12 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
     let child_has_synced = child.as_ref().is_none_or(|child| child.has_synced());
     let pod_problems = match &child {
         Some(child) if cluster.metadata.deletion_timestamp.is_none() => {
+            // Only a cluster that is about to become Ready costs a request.
+            if cluster.condition(condition::READY).is_none_or(|ready| ready.status != "True")
+                && machines.iter().all(machine::is_ready)
+            {
+                confirm_dns(&mut view, &**child).await;
+            }
             PodProblems::read(&cluster, &view, &**child).await
         }
         _ => PodProblems::default(),

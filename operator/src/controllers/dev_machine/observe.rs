@@ -125,8 +125,10 @@ async fn current_node(
     };
     let live = child.get_node(scope.node_name()).await.ok().flatten().filter(nodes::is_ready);
     details.node_is_current =
-        live.as_ref().and_then(nodes::last_heartbeat).is_some_and(|at| at >= restarted.0);
-    let message = "the kubelet has not reported since the machine was started".to_owned();
+        live.as_ref().and_then(nodes::last_heartbeat).is_some_and(|at| at >= restarted.0)
+            && child.has_stale_pods(scope.node_name(), restarted.0).await.is_ok_and(|found| !found);
+    let message =
+        "the kubelet has not reported the node and its pods since the machine was started".to_owned();
     Observed::Known(Some(NodeView { ready: details.node_is_current, message, ..view.clone() }))
 }
 
