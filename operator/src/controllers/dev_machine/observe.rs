@@ -115,7 +115,10 @@ async fn current_node(
 ) -> Observed<Option<NodeView>> {
     let cached = cached_node(scope, details);
     let restarted = scope.machine.status.as_ref().and_then(|status| status.restarted_at.as_ref());
-    let Some(restarted) = restarted.filter(|at| now.duration_since(at.0).abs() < REPORT_TIMEOUT) else {
+    // On the disks of a snapshot, the kubelet starts at the end of the job, which takes an emulated machine minutes.
+    let resumed = machine::bootstrap(&scope.machine).and_then(|job| job.finished_at.as_ref());
+    let is_recent = restarted.max(resumed).is_some_and(|at| now.duration_since(at.0).abs() < REPORT_TIMEOUT);
+    let Some(restarted) = restarted.filter(|_| is_recent) else {
         details.node_is_current = true;
         return cached;
     };
