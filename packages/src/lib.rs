@@ -1,0 +1,1 @@
+//! Finds the programs that Seedbed needs and this machine lacks, and installs them.
