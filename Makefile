@@ -23,10 +23,11 @@ help: ## Show this list
 	@awk -F ':.*## ' '/^##@ / {printf "\n%s:\n", substr($$0, 5)} \
 	  /^[a-z0-9-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-# Builds the kubectl plugin, which installs and builds everything else. It needs no libvirt, but Rust needs a linker.
+# Builds the kubectl plugin, which installs and builds everything else. hack/build compiles the dependencies of the whole workspace,
+# so it needs libvirt's headers besides a linker.
 .PHONY: cli
 cli:
-	@command -v cc >/dev/null || hack/install
+	@{ command -v cc && pkg-config --atleast-version=10 libvirt; } >/dev/null 2>&1 || hack/install
 	@$(ON_INTERRUPT); hack/build kubectl-seedbed >/dev/null
 
 ##@ Use Seedbed
