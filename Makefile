@@ -91,6 +91,10 @@ e2e-upgrade: ## Test all outcomes of an upgrade on container machines (NEXT=v1.3
 e2e-host: ## Install and use the package on an emulated Debian 13 laptop (more than an hour)
 	@hack/e2e-host
 
+.PHONY: e2e-kvm
+e2e-kvm: ## Install and test the package on this computer, with KVM and the Internet (STEPS='quick-start snapshot upgrade cilium calico longhorn')
+	@tests/kvm $(STEPS)
+
 .PHONY: conformance
 conformance: ## Run Kubernetes' conformance tests on container machines (run it as root; FOCUS=regular expression)
 	@cargo build --quiet --locked --package seedbed-cli --package seedbed-operator
