@@ -23,11 +23,31 @@ help: ## Show this list
 	@awk -F ':.*## ' '/^##@ / {printf "\n%s:\n", substr($$0, 5)} \
 	  /^[a-z0-9-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
+# hack/install takes a second, so it runs only if one of these tests fails.
+HAS_COMPILERS := command -v cargo >/dev/null && [[ $$(cc -print-file-name=Scrt1.o 2>/dev/null) = /* ]]
+HAS_HEADERS := pkg-config --atleast-version=10 libvirt 2>/dev/null
+INSTALL = $(HAS_COMPILERS) && $(HAS_HEADERS) || hack/install --build-only
+
+# For the targets that compile only crates without libvirt.
+.PHONY: compilers
+compilers:
+	@$(HAS_COMPILERS) || hack/install --build-only
+
+.PHONY: build-packages
+build-packages:
+	@$(INSTALL)
+
+# The first `make up` gets all packages before the long build. Later, the plugin does that, because it knows the settings of an instance.
+HAS_RUN = $(wildcard $(SEEDBED) $(or $(SEEDBED_STATE),/var/lib/seedbed)/$(INSTANCE))
+FIRST_MACHINES = $(if $(filter none,$(or $(LIBVIRT),$(SEEDBED_LIBVIRT))),none,$(or $(MACHINES),$(SEEDBED_MACHINES),any))
+ifeq ($(HAS_RUN),)
+up: INSTALL = hack/install --sudo --machines $(FIRST_MACHINES) $(if $(PACK)$(SEEDBED_PACK),--no-images)
+endif
+
 # Builds the kubectl plugin, which installs and builds everything else. hack/build compiles the dependencies of the whole workspace,
-# so it needs libvirt's headers besides a linker.
+# so it needs libvirt's headers.
 .PHONY: cli
-cli:
-	@{ command -v cc && pkg-config --atleast-version=10 libvirt; } >/dev/null 2>&1 || hack/install
+cli: build-packages
 	@$(ON_INTERRUPT); hack/build kubectl-seedbed >/dev/null
 
 ##@ Use Seedbed
@@ -96,7 +116,7 @@ e2e-kvm: ## Install and test the package on this computer, with KVM and the Inte
 	@tests/kvm $(STEPS)
 
 .PHONY: conformance
-conformance: ## Run Kubernetes' conformance tests on container machines (run it as root; FOCUS=regular expression)
+conformance: build-packages ## Run Kubernetes' conformance tests on container machines (run it as root; FOCUS=regular expression)
 	@cargo build --quiet --locked --package seedbed-cli --package seedbed-operator
 	@tests/conformance/run
 
@@ -105,21 +125,21 @@ FROM ?= 0
 IN_SIM := --quiet --locked --profile sim --package seedbed-simulation
 SIMULATE := $(or $(CARGO_TARGET_DIR),target)/sim/seedbed-sim
 .PHONY: simulate
-simulate: ## Run the operator in a simulation with injected faults (SEEDS=1000 FROM=0, or FROM=7 VERBOSE=1 for one run)
+simulate: compilers ## Run the operator in a simulation with injected faults (SEEDS=1000 FROM=0, or FROM=7 VERBOSE=1 for one run)
 	@cargo build $(IN_SIM) --bin seedbed-sim
 	@$(SIMULATE) $(if $(call enabled,VERBOSE),one $(FROM) --script --log --operator-log,run --seeds $(SEEDS) --from $(FROM))
 
 # Builds the programs that simulate and simulation-test run.
 .PHONY: simulator
-simulator:
+simulator: compilers
 	@cargo build $(IN_SIM) --bin seedbed-sim --tests
 
 .PHONY: simulation-test
-simulation-test: ## Run the simulation's scenarios: crash matrix, upgrade matrix, regressions
+simulation-test: compilers ## Run the simulation's scenarios: crash matrix, upgrade matrix, regressions
 	@cargo test $(IN_SIM) --no-fail-fast --tests
 
 .PHONY: mutation-test
-mutation-test: ## Enable known bugs one by one, and check that the simulation finds each
+mutation-test: compilers ## Enable known bugs one by one, and check that the simulation finds each
 	@hack/mutation-test
 
 .PHONY: fmt
@@ -127,14 +147,14 @@ fmt: ## Format the source code
 	@cargo fmt --all
 
 .PHONY: lint
-lint: ## Check formatting, layers and import cycles, and run clippy
+lint: build-packages ## Check formatting, layers and import cycles, and run clippy
 	@cargo fmt --all --check
 	@hack/check-layers
 	@hack/check-cycles
 	@cargo clippy --workspace --all-targets --locked -- -D warnings
 
 .PHONY: generate
-generate: ## Update the generated CRDs, reference pages and charts
+generate: compilers ## Update the generated CRDs, reference pages and charts
 	@cargo run --quiet --locked --package seedbed-crds --bin crdgen
 	@cargo run --quiet --locked --package seedbed-crds --bin docgen
 	@cargo run --quiet --locked --package seedbed-kubeadm --example timing_profiles
@@ -143,24 +163,24 @@ generate: ## Update the generated CRDs, reference pages and charts
 ##@ Measure
 
 .PHONY: bench-create
-bench-create: ## Compare creating a cluster with doing the same by hand
+bench-create: build-packages ## Compare creating a cluster with doing the same by hand
 	@hack/bench-create
 
 .PHONY: bench-upgrade
-bench-upgrade: ## Compare an upgrade and its rollback with doing the same by hand (NEXT=v1.36.3)
+bench-upgrade: build-packages ## Compare an upgrade and its rollback with doing the same by hand (NEXT=v1.36.3)
 	@hack/bench-upgrade
 
 .PHONY: bench-snapshot
-bench-snapshot: ## Compare a snapshot, a restore, a clone and waking with creating the sample (run it as root)
+bench-snapshot: build-packages ## Compare a snapshot, a restore, a clone and waking with creating the sample (run it as root)
 	@cargo build --quiet --locked --package seedbed-cli --package seedbed-operator
 	@tests/snapshots --bench
 
 export CLUSTERS WORKERS
 .PHONY: bench-scale
-bench-scale: ## Measure the operator with many clusters on simulated hosts (CLUSTERS=1000 WORKERS=0)
+bench-scale: build-packages ## Measure the operator with many clusters on simulated hosts (CLUSTERS=1000 WORKERS=0)
 	@hack/bench-scale
 
 .PHONY: bench
-bench: ## Measure the planner and the rendering of kubeadm's configuration
+bench: compilers ## Measure the planner and the rendering of kubeadm's configuration
 	@cargo bench --quiet --locked --package seedbed-planner --bench planner
 	@cargo bench --quiet --locked --package seedbed-kubeadm --bench rendering
