@@ -11,6 +11,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use nix::errno::Errno;
+
 use crate::{
     error::{Error, Result},
     system::process::ProcessId,
@@ -31,18 +33,8 @@ fn remove_stale_below(root: &Path, is_running: impl Fn(i32) -> bool) -> Result<(
     for hierarchy in subdirs(root)?.iter().map(PathBuf::as_path).chain([root]) {
         let machines = hierarchy.join("machine");
         for group in subdirs(&machines)? {
-            if machine_process(&group).is_none_or(&is_running) {
-                continue;
-            }
-            while let Err(error) = remove(&group) {
-                if error.kind() != io::ErrorKind::ResourceBusy {
-                    return Err(Error::file("remove", &group)(error));
-                }
-                // Other processes of the machine still run.
-                if Instant::now() > deadline {
-                    break;
-                }
-                thread::sleep(Duration::from_millis(50));
+            if machine_process(&group).is_some_and(|pid| !is_running(pid)) {
+                remove_until(&group, deadline, remove)?;
             }
         }
         // libvirt also creates this directory. Removing it fails while it contains the groups of other
@@ -50,6 +42,27 @@ fn remove_stale_below(root: &Path, is_running: impl Fn(i32) -> bool) -> Result<(
         let _ = fs::remove_dir(machines);
     }
     Ok(())
+}
+
+/// Removes a group, and leaves it if it is still in use at the deadline.
+///
+/// The group can belong to another instance, whose libvirt or whose `down` removes it at the same time.
+fn remove_until(group: &Path, deadline: Instant, remove: impl Fn(&Path) -> io::Result<()>) -> Result<()> {
+    while let Err(error) = remove(group) {
+        if !is_gone(&error) && error.kind() != io::ErrorKind::ResourceBusy {
+            return Err(Error::file("remove", group)(error));
+        }
+        if !group.exists() || Instant::now() > deadline {
+            break;
+        }
+        thread::sleep(Duration::from_millis(50));
+    }
+    Ok(())
+}
+
+/// Returns true if another process has removed a group. Linux reports `ENODEV` while it does.
+fn is_gone(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::NotFound || error.raw_os_error() == Some(Errno::ENODEV as i32)
 }
 
 /// Returns the ID of the process that runs a container machine, from the name of the machine's group.
@@ -70,7 +83,7 @@ fn remove(group: &Path) -> io::Result<()> {
 
 fn subdirs(parent: &Path) -> Result<Vec<PathBuf>> {
     let entries = match fs::read_dir(parent) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) if is_gone(&error) => return Ok(Vec::new()),
         entries => entries.map_err(Error::file("read", parent))?,
     };
     let subdirs = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|type_| type_.is_dir()));
@@ -99,5 +112,32 @@ mod tests {
             assert_eq!(names, ["lxc-2-runs.libvirt-lxc", "qemu-1-vm"]);
         }
         remove_stale_below(Path::new("/nowhere"), |_| false).unwrap();
+    }
+
+    #[test]
+    fn group_may_be_removed_by_another_instance() {
+        let root = temp_dir("cgroups-race");
+        let group = root.join("machine/lxc-1-other.libvirt-lxc");
+        fs::create_dir_all(&group).unwrap();
+        remove_stale_below(&root, |_| fs::remove_dir(&group).is_err()).unwrap();
+    }
+
+    #[test]
+    fn removal_continues_after_a_child_has_vanished() {
+        let root = temp_dir("cgroups-child");
+        let group = root.join("group");
+        let deadline = Instant::now() + Duration::from_mins(1);
+        let after = |errno: Errno| {
+            fs::create_dir_all(&group).unwrap();
+            let first = std::cell::Cell::new(Some(errno));
+            remove_until(&group, deadline, |path| {
+                first.take().map_or_else(|| remove(path), |e| Err(e.into()))
+            })
+        };
+        for errno in [Errno::ENOENT, Errno::ENODEV, Errno::EBUSY] {
+            after(errno).unwrap();
+            assert!(!group.exists(), "{errno}");
+        }
+        assert!(after(Errno::EROFS).is_err());
     }
 }
