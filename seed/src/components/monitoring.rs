@@ -96,6 +96,8 @@ fn prometheus(instance: &Instance, settings: &Settings, monitoring: &Monitoring)
     let arguments = [
         format!("--config.file={}", configuration.display()),
         format!("--storage.tsdb.path={}", service.path("data")),
+        // With only a size, Prometheus has no time limit.
+        "--storage.tsdb.retention.time=15d".to_owned(),
         "--storage.tsdb.retention.size=1GB".to_owned(),
         format!("--web.listen-address=127.0.0.1:{}", settings.prometheus_port()),
         format!("--web.external-url={own}"),
