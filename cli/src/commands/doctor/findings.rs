@@ -116,8 +116,10 @@ fn firewall(facts: &Facts) -> (Level, String) {
     if facts.firewalls.is_empty() {
         return (Level::Ok, "neither firewalld, ufw nor Docker runs".to_owned());
     }
+    let to_computer = access_to_computer(facts);
     if facts.mode != LibvirtMode::System {
-        return (Level::Ok, format!("the rules of {all} do not reach the instance's network namespace"));
+        let harmless = || format!("the rules of {all} do not reach the instance's network namespace");
+        return to_computer.map_or_else(|| (Level::Ok, harmless()), |text| (Level::Note, text));
     }
     let mut remedies = Vec::new();
     if runs("ufw") {
@@ -126,10 +128,31 @@ fn firewall(facts: &Facts) -> (Level, String) {
     if runs("ufw") || runs("Docker") {
         remedies.push("libvirt's nftables rules lose against those of ufw and Docker. Set this in /etc/libvirt/network.conf:\nfirewall_backend = \"iptables\"");
     }
-    if remedies.is_empty() {
-        return (Level::Ok, "`up` lets nodes reach the registry through firewalld".to_owned());
-    }
-    (Level::Warning, remedies.join("\n"))
+    let level = if remedies.is_empty() { Level::Note } else { Level::Warning };
+    remedies.extend(to_computer.as_deref());
+    (level, remedies.join("\n"))
+}
+
+/// Returns how to let pods through the firewalls that keep them from programs on this computer; none if no firewall does.
+fn access_to_computer(facts: &Facts) -> Option<String> {
+    // A `+` ends a prefix. The machine's own libvirt puts the bridges of clusters into its zone.
+    let (interfaces, zone) = match facts.mode {
+        LibvirtMode::System => ("sb+", "--zone=libvirt --add-port=PORT/tcp"),
+        LibvirtMode::Namespace | LibvirtMode::None => {
+            ("seedbed-+", "--zone=trusted --add-interface=seedbed-+")
+        }
+    };
+    let remedies = facts.firewalls.iter().filter_map(|&name| {
+        let command = match name {
+            "ufw" => format!("ufw allow in on {interfaces} to any port PORT"),
+            "firewalld" => format!("firewall-cmd {zone}"),
+            _ => return None,
+        };
+        Some(format!(
+            "{name} keeps pods from programs on this computer (host.seedbed.internal). If they need one, run\nsudo {command}"
+        ))
+    });
+    remedies.reduce(|all, one| format!("{all}\n{one}"))
 }
 
 fn addresses(facts: &Facts) -> (Level, String) {
@@ -217,7 +240,7 @@ mod tests {
             kvm: Kvm::Present,
             memory_bytes: Some(16 * GIB),
             free_space: vec![("/var/lib/seedbed/default".into(), 100 * GIB)],
-            firewalls: vec!["ufw", "Docker"],
+            firewalls: vec!["Docker"],
             routes: routes("0.0.0.0/1"),
             inotify: Some((128, 65_536)),
             uses_resolved: true,
@@ -241,6 +264,7 @@ mod tests {
     #[test]
     fn each_problem_has_one_finding_with_its_remedy() {
         assert!(all(&laptop()).iter().all(|finding| finding.level == Level::Ok));
+        let with_firewall = |name, mode| Facts { firewalls: vec![name], mode, ..laptop() };
         let own = "10.64.0.0/16".parse().ok();
         for (facts, level, remedy) in [
             (
@@ -259,7 +283,12 @@ mod tests {
                 Level::Warning,
                 "SEEDBED_CACHE",
             ),
-            (Facts { mode: LibvirtMode::System, ..laptop() }, Level::Warning, "sudo ufw allow"),
+            (Facts { mode: LibvirtMode::System, ..laptop() }, Level::Warning, "firewall_backend"),
+            (with_firewall("ufw", LibvirtMode::System), Level::Warning, "sudo ufw allow to 198.18"),
+            (with_firewall("ufw", LibvirtMode::System), Level::Warning, "sudo ufw allow in on sb+"),
+            (with_firewall("ufw", LibvirtMode::Namespace), Level::Note, "sudo ufw allow in on seedbed-+"),
+            (with_firewall("firewalld", LibvirtMode::System), Level::Note, "--zone=libvirt"),
+            (with_firewall("firewalld", LibvirtMode::Namespace), Level::Note, "--add-interface=seedbed-+"),
             (Facts { routes: routes("10.0.0.0/8"), ..laptop() }, Level::Error, "Disconnect"),
             (
                 Facts { routes: routes("10.64.3.0/24"), range: own, ..laptop() },
