@@ -129,6 +129,12 @@ fn decide(requested: Option<MachineType>, kvm: Option<&Kvm>, has_lxc: bool) -> R
     let works = kvm.is_some_and(|kvm| kvm.works);
     let machines = |type_, reason: String| Ok(MachineChoice { type_, reason });
     match requested {
+        // The instance would keep nodes without isolation until `down`.
+        None | Some(MachineType::Kvm) if kvm.is_some_and(Kvm::is_undecided) => Err(Error::unexpected(
+            "KVM",
+            found,
+            "a guest that boots; try again when the machine is less busy and no other hypervisor runs, or choose `--machines container` or `--machines emulated`",
+        )),
         Some(MachineType::Kvm) if !works => Err(Error::unexpected(
             "KVM",
             found,
@@ -164,6 +170,14 @@ mod tests {
         assert_eq!(chosen(false, true).type_, MachineType::Container);
         assert!(chosen(false, true).reason.contains("a guest ended early"));
         assert_eq!(chosen(false, false).type_, MachineType::Emulated);
+    }
+
+    #[test]
+    fn passing_failure_of_kvm_chooses_no_type() {
+        let busy =
+            Kvm::found(false, "a guest ended early: failed to initialize kvm: Device or resource busy");
+        let error = decide(None, Some(&busy), true).unwrap_err().to_string();
+        assert!(error.contains("try again") && error.contains("--machines container"), "{error}");
     }
 
     #[test]

@@ -19,8 +19,16 @@ use crate::{
     system::{files, process::boot_id},
 };
 
-/// How long the guest may take to boot. With KVM, it takes one or two seconds.
-const BOOT_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long the guest may take to boot, in the first and in the second attempt. With KVM, it takes one or two seconds.
+const BOOT_TIMEOUTS: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(30)];
+/// A guest hangs if it does not boot although other processes left it a processor for this long.
+const ENOUGH_TIME: Duration = Duration::from_secs(10);
+const NO_DEVICE: &str = "this machine has no /dev/kvm";
+const NO_QEMU: &str = "QEMU is not installed";
+const TIMED_OUT: &str = "a guest did not boot";
+const TOO_BUSY: &str = "because other processes kept the processors busy";
+/// Parts of the results that describe the moment, and not the machine. QEMU prints the second one while another hypervisor runs.
+const PASSING_CAUSES: [&str; 3] = [TOO_BUSY, "Device or resource busy", "Cannot allocate memory"];
 /// The line that the guest's first program prints.
 const MARKER: &str = "seedbed-guest-is-alive";
 
@@ -42,6 +50,11 @@ impl Kvm {
         self.works || KVM_ERRORS.iter().any(|error| self.found.starts_with(error))
     }
 
+    /// Returns true if the probe could not find out whether KVM works on this machine.
+    pub(crate) fn is_undecided(&self) -> bool {
+        PASSING_CAUSES.iter().any(|cause| self.found.contains(cause))
+    }
+
     #[cfg(test)]
     pub(crate) fn found(works: bool, found: &str) -> Self {
         Self { works, found: found.to_owned(), boot_id: None }
@@ -58,8 +71,7 @@ pub(crate) fn probe(release: &Path, record: Option<&Path>) -> Result<Kvm> {
     {
         return Ok(recorded);
     }
-    let (works, found) = boot_guest(release)?;
-    let kvm = Kvm { works, found, boot_id };
+    let kvm = Kvm { boot_id, ..attempt_twice(|timeout| boot_guest(release, timeout))? };
     if let Some(record) = record
         && kvm.is_final()
     {
@@ -69,12 +81,24 @@ pub(crate) fn probe(release: &Path, record: Option<&Path>) -> Result<Kvm> {
     Ok(kvm)
 }
 
-fn boot_guest(release: &Path) -> Result<(bool, String)> {
+/// Repeats a failure that can pass, because an instance keeps the machine type that follows from the result.
+fn attempt_twice(mut boot: impl FnMut(Duration) -> Result<(bool, String)>) -> Result<Kvm> {
+    let mut attempt = |timeout| boot(timeout).map(|(works, found)| Kvm { works, found, boot_id: None });
+    let [first, second] = BOOT_TIMEOUTS;
+    let kvm = attempt(first)?;
+    if kvm.is_final() || [NO_DEVICE, NO_QEMU].contains(&kvm.found.as_str()) {
+        Ok(kvm)
+    } else {
+        attempt(second)
+    }
+}
+
+fn boot_guest(release: &Path, timeout: Duration) -> Result<(bool, String)> {
     if !Path::new("/dev/kvm").exists() {
-        return Ok((false, "this machine has no /dev/kvm".to_owned()));
+        return Ok((false, NO_DEVICE.to_owned()));
     }
     if crate::system::host::find("qemu-system-x86_64").is_none() {
-        return Ok((false, "QEMU is not installed".to_owned()));
+        return Ok((false, NO_QEMU.to_owned()));
     }
     let (kernel, initrd) = (release.join("vmlinuz"), release.join("initrd"));
     for file in [&kernel, &initrd] {
@@ -88,8 +112,9 @@ fn boot_guest(release: &Path) -> Result<(bool, String)> {
         .arg("-initrd")
         .arg(&initrd)
         .arg("-append")
-        // The kernel passes arguments after `--` to the first program.
-        .arg(format!("console=ttyS0 panic=-1 rdinit=/bin/busybox -- echo {MARKER}"))
+        // The kernel passes arguments after `--` to the first program. Without `quiet`, each byte of its log would leave
+        // the guest through the serial port, which is slow with nested virtualization.
+        .arg(format!("console=ttyS0 quiet panic=-1 rdinit=/bin/busybox -- echo {MARKER}"))
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -99,11 +124,31 @@ fn boot_guest(release: &Path) -> Result<(bool, String)> {
         guest.stdout.take().map(|pipe| Box::new(pipe) as Box<dyn std::io::Read + Send>),
         guest.stderr.take().map(|pipe| Box::new(pipe) as Box<dyn std::io::Read + Send>),
     ]);
-    let result = wait_for_marker(&lines, BOOT_TIMEOUT);
+    let (works, found) = wait_for_marker(&lines, timeout);
+    let found = with_cause(found, timeout.saturating_sub(time_without_processor(guest.id())));
     // Fails if the guest has already ended.
     let _ = guest.kill();
     guest.wait().map_err(|source| Error::Start { program: "qemu-system-x86_64".to_owned(), source })?;
-    Ok(result)
+    Ok((works, found))
+}
+
+/// Tells a busy machine from one whose guests hang. `available` is the time in which the guest could run.
+fn with_cause(found: String, available: Duration) -> String {
+    if found.starts_with(TIMED_OUT) && available < ENOUGH_TIME {
+        format!("{found}, {TOO_BUSY}")
+    } else {
+        found
+    }
+}
+
+/// Returns the longest time that a thread of the process has waited for a processor; see
+/// <https://docs.kernel.org/scheduler/sched-stats.html#proc-pid-schedstat>.
+fn time_without_processor(pid: u32) -> Duration {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let waits = threads.filter_map(|thread| {
+        std::fs::read_to_string(thread.path().join("schedstat")).ok()?.split(' ').nth(1)?.parse().ok()
+    });
+    Duration::from_nanos(waits.max().unwrap_or_default())
 }
 
 fn read_lines(pipes: [Option<Box<dyn std::io::Read + Send>>; 2]) -> mpsc::Receiver<String> {
@@ -131,9 +176,8 @@ fn wait_for_marker(lines: &mpsc::Receiver<String>, timeout: Duration) -> (bool, 
     loop {
         let remaining = timeout.saturating_sub(started.elapsed());
         match lines.recv_timeout(remaining) {
-            // The kernel prints its command line, which also contains the marker. Therefore the whole line
-            // has to match.
-            Ok(line) if line == MARKER => {
+            // A message of the kernel can share the line. Its command line contains the marker too.
+            Ok(line) if line.contains(MARKER) && !line.contains("rdinit=") => {
                 let seconds = started.elapsed().as_secs_f32();
                 return (true, format!("a guest booted in {seconds:.1} s"));
             }
@@ -142,7 +186,7 @@ fn wait_for_marker(lines: &mpsc::Receiver<String>, timeout: Duration) -> (bool, 
             Ok(line) if line.is_empty() => {}
             Ok(line) => last = line,
             Err(mpsc::RecvTimeoutError::Timeout) => {
-                return (false, format!("a guest did not boot within {} s", timeout.as_secs()));
+                return (false, format!("{TIMED_OUT} within {} s", timeout.as_secs()));
             }
             Err(mpsc::RecvTimeoutError::Disconnected) => {
                 return (false, format!("a guest ended early: {last}"));
@@ -170,12 +214,33 @@ mod tests {
     #[test]
     fn only_the_marker_line_proves_that_kvm_works() {
         assert!(outcome_of(&["Linux version 6", MARKER], true).0);
+        assert!(outcome_of(&[&format!("{MARKER}[    0.9] Kernel panic - not syncing")], true).0);
         let command_line = format!("Kernel command line: rdinit=/bin/busybox -- echo {MARKER}");
         assert!(!outcome_of(&[&command_line, "clocksource: tsc"], false).0);
         let (works, found) = outcome_of(&["failed to initialize kvm: Permission denied"], true);
         assert!(!works && found.contains("Permission denied"), "{found}");
         let (works, found) = outcome_of(&["KVM internal error. Suberror: 1", "Code=05"], false);
         assert!(!works && found.contains("internal error"), "{found}");
+    }
+
+    #[test]
+    fn failure_that_can_pass_is_tried_again() {
+        let after = |first: &str| {
+            let mut results = [(false, first.to_owned()), (true, "a guest booted".to_owned())].into_iter();
+            attempt_twice(|_| Ok(results.next().unwrap())).unwrap().works
+        };
+        assert!(after(&outcome_of(&[], false).1));
+        assert!(after(&outcome_of(&["failed to initialize kvm: Device or resource busy"], true).1));
+        assert!(!after("KVM internal error. Suberror: 1"));
+        assert!(!after(NO_DEVICE));
+    }
+
+    #[test]
+    fn timeout_on_a_busy_machine_decides_nothing() {
+        let with =
+            |seconds| Kvm::found(false, &with_cause(outcome_of(&[], false).1, Duration::from_secs(seconds)));
+        assert!(with(3).is_undecided());
+        assert!(!with(25).is_undecided(), "guests hang with incomplete nested virtualization");
     }
 
     #[test]
