@@ -11,11 +11,13 @@ pub(crate) fn render_volume(
     backing: Option<&str>,
 ) -> Result<String, XmlError> {
     let kind = |format| Element::new("format").attribute("type", format_name(format));
+    // libvirt 10.0 would create version 2 of qcow2, whose overlays free no space when the guest discards blocks.
+    let compat = (format == VolumeFormat::Qcow2).then(|| Element::new("compat").text("1.1"));
     let volume = Element::new("volume")
         .child(Element::new("name").text(name))
         .child(Element::new("capacity").attribute("unit", "bytes").text(capacity_bytes))
         .child(Element::new("allocation").attribute("unit", "bytes").text(0))
-        .child(Element::new("target").child(kind(format)))
+        .child(Element::new("target").child(kind(format)).children(compat))
         .children(backing.map(|path| {
             Element::new("backingStore")
                 .child(Element::new("path").text(path))
@@ -68,12 +70,19 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_qcow2_volumes_name_their_version() {
+        let names_version = |format| render_volume("a", 10, format, None).unwrap().contains("<compat>1.1<");
+        assert!(names_version(VolumeFormat::Qcow2));
+        assert!(!names_version(VolumeFormat::Raw));
+    }
+
+    #[test]
     fn overlay_refers_to_host_path_of_base() {
         let xml = render_volume("a&b", 10, VolumeFormat::Qcow2, Some("/pool/base")).unwrap();
         assert_eq!(
             xml,
             "<volume><name>a&amp;b</name><capacity unit='bytes'>10</capacity><allocation unit='bytes'>0</allocation>\
-             <target><format type='qcow2'/></target>\
+             <target><format type='qcow2'/><compat>1.1</compat></target>\
              <backingStore><path>/pool/base</path><format type='qcow2'/></backingStore></volume>"
         );
     }
