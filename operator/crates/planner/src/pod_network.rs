@@ -67,6 +67,16 @@ pub fn addon(cni: &Cni, cluster: ClusterAddresses<'_>) -> Option<Addon> {
         // Flannel prefers permanent addresses to those from DHCP, and would take the API server's, which moves, for the node's.
         arguments.push(format!("--iface-can-reach={gateway}").into());
     }
+    if cni.type_ == CniType::Calico
+        && let Some(Value::Object(network)) =
+            values.get_mut("installation").and_then(|all| all.get_mut("calicoNetwork"))
+    {
+        // Calico takes the first address that it finds, which can be the API server's too. It refuses two methods, so this is not
+        // merged with the user's. Its operator writes `firstFound: true` into an Installation that names none.
+        network
+            .entry("nodeAddressAutodetectionV4")
+            .or_insert_with(|| json!({"kubernetes": "NodeInternalIP", "firstFound": false}));
+    }
     Some(Addon {
         manifest: None,
         name: name.to_owned(),
@@ -132,6 +142,21 @@ mod tests {
         assert_eq!(last(json!({})).unwrap(), "--iface-can-reach=10.64.0.1");
         assert_eq!(last(json!({"flannel": {"args": ["--v=2"]}})).unwrap(), "--iface-can-reach=10.64.0.1");
         assert_eq!(last(json!({"flannel": {"args": ["--iface=eth1"]}})).unwrap(), "--iface=eth1");
+    }
+
+    #[test]
+    fn calico_uses_the_nodes_own_address_unless_the_user_chooses() {
+        let method = |network| {
+            let addon =
+                install(CniType::Calico, json!({"installation": {"calicoNetwork": network}})).unwrap();
+            addon.values["installation"]["calicoNetwork"]["nodeAddressAutodetectionV4"].clone()
+        };
+        assert_eq!(
+            method(json!({"mtu": 1400})),
+            json!({"kubernetes": "NodeInternalIP", "firstFound": false})
+        );
+        let own = json!({"interface": "eth1"});
+        assert_eq!(method(json!({"nodeAddressAutodetectionV4": own})), own);
     }
 
     #[test]
