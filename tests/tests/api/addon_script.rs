@@ -12,6 +12,8 @@ pub fn cases() -> Vec<Case> {
         Case::new("add-ons: namespaces and definitions outlive their add-on", data_outlives_its_addon),
         Case::new("add-ons: a release of an older script is removed safely", older_release_is_removed_safely),
         Case::new("add-ons: an update takes back a field that somebody changed", update_overrides_others),
+        Case::new("add-ons: hooks that delete themselves do not block Helm", vanishing_hooks_do_not_block),
+        Case::new("add-ons: a load balancer needs no address", load_balancer_needs_no_address),
     ];
     cases.into_iter().map(|case| case.only_if(addons().is_some())).collect()
 }
@@ -28,6 +30,8 @@ fn run(ctx: &TestContext, command: &str, objects: &[Value]) {
     let mut shell = ctx.env.seed_cluster.command("sh");
     shell
         .args(["-ec", command])
+        .env("VALUES", "{}")
+        .env("TEST_CHARTS", repository_root().join("tests/charts"))
         .env("MANIFEST", manifest.join("\n---\n"))
         .env("CHARTS", entry.join("charts"));
     shell.env("ADMIN_KUBECONFIG", &admin).env("KUBECONFIG", &admin);
@@ -124,4 +128,35 @@ async fn update_overrides_others(ctx: TestContext) {
     settings["data"]["color"] = "blue".into();
     run(&ctx, "addon install edited edited", &[settings]);
     assert_eq!(home.get("ConfigMap", "settings").await["data"]["color"], "blue");
+}
+
+/// No Job controller runs here. The case deletes each hook, as that controller does after the hook's last status, which Helm can miss.
+async fn vanishing_hooks_do_not_block(ctx: TestContext) {
+    let home = ctx.create_namespace("hooks").await;
+    let script = r#"export CHART="$TEST_CHARTS/vanishing-hook"
+        for command in install remove; do
+          timeout 120 addon $command hooks hooks & addon=$!
+          # Helm has to watch the Job before it is deleted, so the Job is put back until Helm has ended.
+          job=
+          while kill -0 $addon 2>/dev/null; do
+            found=$(kubectl --namespace hooks get job hook --ignore-not-found --output json)
+            if [ -n "$found" ]; then job=$found; sleep 1; kubectl --namespace hooks delete job hook --ignore-not-found
+            elif [ -n "$job" ] && [ -z "$(helm list --namespace hooks --deployed --short)" ]; then
+              helm template hooks "$CHART" --show-only templates/hook.yaml | kubectl --namespace hooks create --filename - || true
+            fi
+            sleep 0.2
+          done
+          wait $addon
+          kubectl --namespace hooks delete job hook --ignore-not-found
+          [ $command = remove ] || kubectl --namespace hooks get configmap installed
+        done"#;
+    run(&ctx, script, &[]);
+    assert_eq!(home.list("Secret", "owner=helm").await, Vec::<Value>::new());
+}
+
+async fn load_balancer_needs_no_address(ctx: TestContext) {
+    ctx.create_namespace("balanced").await;
+    let mut service = object("Service", "web");
+    service["spec"] = json!({"type": "LoadBalancer", "ports": [{"port": 80}]});
+    run(&ctx, "timeout 120 addon install balanced balanced; addon remove balanced balanced", &[service]);
 }
