@@ -41,15 +41,20 @@ const WITH_IMAGES: [&str; 6] =
 /// The certificate authorities that a node trusts, including `containerd.trustedCAs`. The image has none.
 const TRUSTED_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
 
-/// Returns the Job that installs this revision of the add-on, or updates it. Helm downloads through `proxy`.
+/// Returns the Job that installs this revision of the add-on, or updates it. `all` are the add-ons of the cluster. Helm
+/// downloads through `proxy`.
 pub fn install_addon(
     addon: &Addon,
+    all: &[Addon],
     revision: &str,
     sequence: u64,
     node_cidr: &Ipv4Net,
     proxy: Option<HttpProxy>,
 ) -> JobRequest {
     let mut environment = vec![("VALUES", json!(addon.values).to_string())];
+    // Longhorn leaves the default StorageClass to an add-on that may not be installed yet.
+    let names: Vec<&str> = all.iter().map(|addon| addon.name.as_str()).collect();
+    environment.push(("ADDONS", names.join(" ")));
     environment.extend(addon.chart.clone().map(|chart| ("CHART", chart)));
     environment.extend(addon.version.clone().map(|version| ("VERSION", version)));
     environment.extend(addon.manifest.clone().map(|manifest| ("MANIFEST", manifest)));
@@ -228,7 +233,7 @@ mod tests {
         };
         let cni = Cni { type_: CniType::Cilium, ..Cni::default() };
         let addon = pod_network::addon(&cni, cluster).unwrap();
-        let job = install_addon(&addon, "1-35", 1, &"10.64.3.0/24".parse().unwrap(), None).object;
+        let job = install_addon(&addon, &[], "1-35", 1, &"10.64.3.0/24".parse().unwrap(), None).object;
         let pod = &job["spec"]["template"]["spec"];
         assert_eq!(pod["hostNetwork"], true, "the node has no other network yet");
         assert_eq!(pod["tolerations"], json!([{"operator": "Exists"}]));
@@ -271,9 +276,19 @@ mod tests {
     }
 
     #[test]
+    fn job_learns_of_the_other_addons() {
+        let all = ["longhorn", "local-path-provisioner"]
+            .map(|name| Addon { name: name.into(), ..Addon::default() });
+        let job = install_addon(&all[0], &all, "1-35", 1, &"10.64.3.0/24".parse().unwrap(), None).object;
+        let environment = job["spec"]["template"]["spec"]["containers"][0]["env"].as_array().unwrap();
+        assert!(environment.contains(&json!({"name": "ADDONS", "value": "longhorn local-path-provisioner"})));
+    }
+
+    #[test]
     fn load_balancers_get_addresses_of_the_cluster() {
         let addon = Addon { name: "metallb".into(), ..Addon::default() };
-        let job = install_addon(&addon, "1-35", 1, &"10.64.3.0/24".parse().unwrap(), None).object.to_string();
+        let job =
+            install_addon(&addon, &[], "1-35", 1, &"10.64.3.0/24".parse().unwrap(), None).object.to_string();
         assert!(job.contains("10.64.3.206-10.64.3.254"), "{job}");
         assert!(job.contains("\"10.64.3.205\""), "{job}");
     }

@@ -14,6 +14,7 @@ pub fn cases() -> Vec<Case> {
         Case::new("add-ons: an update takes back a field that somebody changed", update_overrides_others),
         Case::new("add-ons: hooks that delete themselves do not block Helm", vanishing_hooks_do_not_block),
         Case::new("add-ons: a load balancer needs no address", load_balancer_needs_no_address),
+        Case::new("add-ons: Longhorn keeps its data and its default class", longhorn_is_handled_with_care),
     ];
     cases.into_iter().map(|case| case.only_if(addons().is_some())).collect()
 }
@@ -93,7 +94,7 @@ async fn data_outlives_its_addon(ctx: TestContext) {
     run(&ctx, "addon install notes operators", &manifest);
     assert_eq!(alive(&home, &all).await, ["notes", "a", "b"]);
     assert_eq!(
-        ctx.env.kubectl(&["get", "crd", "--selector=seedbed.dev/kept-from", "--output=name"]).unwrap(),
+        ctx.env.kubectl(&["get", "crd", "--selector=seedbed.dev/kept-from=notes", "--output=name"]).unwrap(),
         ""
     );
 }
@@ -159,4 +160,9 @@ async fn load_balancer_needs_no_address(ctx: TestContext) {
     let mut service = object("Service", "web");
     service["spec"] = json!({"type": "LoadBalancer", "ports": [{"port": 80}]});
     run(&ctx, "timeout 120 addon install balanced balanced; addon remove balanced balanced", &[service]);
+}
+
+async fn longhorn_is_handled_with_care(ctx: TestContext) {
+    ctx.create_namespace("longhorn").await;
+    run(&ctx, r#"sh -eu "$TEST_CHARTS/longhorn-case""#, &[]);
 }

@@ -158,9 +158,9 @@ pub async fn execute(
                 let containerd = scope.cluster.spec.containerd.as_ref();
                 let proxy =
                     scope.config.as_ref().and_then(|config| config.containerd(containerd, *node_cidr).proxy);
-                child
-                    .create_job(&child::install_addon(&addon, &desired.revision, sequence, node_cidr, proxy))
-                    .await?;
+                let all = &scope.cluster.spec.addons;
+                let job = child::install_addon(&addon, all, &desired.revision, sequence, node_cidr, proxy);
+                child.create_job(&job).await?;
             }
         }
         AddonChange::Remove { name, namespace, sequence } => {
