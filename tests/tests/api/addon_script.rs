@@ -15,6 +15,7 @@ pub fn cases() -> Vec<Case> {
         Case::new("add-ons: hooks that delete themselves do not block Helm", vanishing_hooks_do_not_block),
         Case::new("add-ons: a load balancer needs no address", load_balancer_needs_no_address),
         Case::new("add-ons: Longhorn keeps its data and its default class", longhorn_is_handled_with_care),
+        Case::new("add-ons: a missing chart names its remedy", missing_chart_names_its_remedy),
     ];
     cases.into_iter().map(|case| case.only_if(addons().is_some())).collect()
 }
@@ -165,4 +166,15 @@ async fn load_balancer_needs_no_address(ctx: TestContext) {
 async fn longhorn_is_handled_with_care(ctx: TestContext) {
     ctx.create_namespace("longhorn").await;
     run(&ctx, r#"sh -eu "$TEST_CHARTS/longhorn-case""#, &[]);
+}
+
+async fn missing_chart_names_its_remedy(ctx: TestContext) {
+    ctx.create_namespace("chartless").await;
+    let script = r#"for name in flannel metallb metrics-server traefik; do
+          if output=$(CHARTS="$TEST_CHARTS" addon install $name chartless 2>&1); then exit 1; fi
+          echo "$output"
+          [ "$(echo "$output" | wc -l)" = 1 ]
+          echo "$output" | grep -q "kubectl seedbed addon load $name"
+        done"#;
+    run(&ctx, script, &[]);
 }
