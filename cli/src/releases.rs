@@ -2,7 +2,9 @@
 
 use std::{fmt, str::FromStr};
 
-use seedbed_planner::upgrade::Version;
+use seedbed_planner::upgrade::{Version, version::untested_warning};
+
+use crate::console::Console;
 
 /// Seedbed writes kubeadm's `v1beta4`, which older versions cannot read.
 const OLDEST_MINOR: u32 = 31;
@@ -41,6 +43,19 @@ impl fmt::Display for Wanted {
 impl Wanted {
     pub(crate) fn exact(self) -> Option<Version> {
         Some(Version { major: 1, minor: self.minor, patch: self.patch? })
+    }
+}
+
+impl From<Version> for Wanted {
+    fn from(version: Version) -> Self {
+        Self { minor: version.minor, patch: Some(version.patch) }
+    }
+}
+
+/// Prints a warning to standard error if the version is newer than any that was tested.
+pub(crate) fn warn_if_untested(version: impl Into<Wanted>, console: &Console) {
+    if let Some(warning) = untested_warning(version.into().minor) {
+        console.print_error(&format!("warning: {warning}"));
     }
 }
 

@@ -21,6 +21,7 @@ use crate::{
     error::Error,
     objects::{HasState as _, Key, State},
     output::{headings, table},
+    releases::warn_if_untested,
     seed_cluster::SeedCluster,
 };
 
@@ -256,6 +257,8 @@ async fn start(
     console: &Console,
 ) -> Result<(), Error> {
     let (cluster, version) = target(seed, args, console).await?;
+    // A plan has this warning among its findings.
+    warn_if_untested(version, console);
     set_version(seed, &cluster, &version.to_string()).await?;
     console
         .print_step("started", &format!("to roll back, run `kubectl seedbed upgrade cancel {}`", args.name));

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 /// Returns the cases of this module.
 pub fn cases() -> Vec<Case> {
     vec![
+        Case::new("defaults: an untested version gets a warning", untested_version_gets_a_warning),
         Case::new("samples: the cluster is accepted", cluster_sample_is_accepted),
         Case::new("samples: the upgrade dry run is accepted", upgrade_sample_is_accepted),
         Case::new("samples: all are stored as written", samples_are_stored_as_written),
@@ -195,6 +196,19 @@ async fn every_field_is_accepted(ctx: TestContext) {
 fn types(object: &Value) -> BTreeSet<String> {
     let conditions = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
     conditions.iter().map(|c| c["type"].as_str().unwrap().to_owned()).collect()
+}
+
+async fn untested_version_gets_a_warning(ctx: TestContext) {
+    let objects = namespace_with_host(&ctx, "untested", "10.187.0.0/16").await;
+    let mut newer = cluster("newer", "untested");
+    newer["spec"]["version"] = "v1.96.0".into();
+    objects.create(newer).await.unwrap();
+    eventually("the cluster has a warning", async || {
+        let found = ctx.env.kubectl(&["--namespace=untested", "events", "--types=Warning"])?;
+        if found.contains("UntestedVersion") && found.contains("1.96 is newer") { Ok(()) } else { Err(found) }
+    })
+    .await;
+    delete_clusters(&objects, &["newer"]).await;
 }
 
 async fn first_status_has_all_conditions(ctx: TestContext) {

@@ -19,7 +19,7 @@ use crate::{
     console::Console,
     error::Error,
     objects::Key,
-    releases::{Wanted, choose},
+    releases::{Wanted, choose, warn_if_untested},
     seed_cluster::SeedCluster,
     translate::{Mounted, translate},
     waiting::Waiter,
@@ -68,7 +68,9 @@ pub(super) async fn create(target: &Target, args: &CreateArgs, console: &Console
         seed.create_as_applied(&object, true).await?;
     }
     check_mounts(&seed, &blueprint).await?;
-    let objects = objects_of(versions::provide(&seed, wanted, console).await?);
+    let version = versions::provide(&seed, wanted, console).await?;
+    warn_if_untested(version, console);
+    let objects = objects_of(version);
     for object in &objects {
         seed.create_as_applied(object, false).await?;
     }
@@ -213,13 +215,15 @@ async fn dry_run(
     let (available, seed) = connected.map_or((Vec::new(), None), |(available, seed)| (available, Some(seed)));
     let bundled = Vec::from_iter(Version::parse(bundled::default_version()));
     let version = choose(wanted, &available).or_else(|| wanted?.exact()).or_else(|| choose(wanted, &bundled));
-    let objects = objects_of(version.ok_or_else(|| {
+    let version = version.ok_or_else(|| {
         Error::unexpected(
             "--version",
             "a minor version that the seed lacks",
             "a patch version, because a dry run gets no release",
         )
-    })?);
+    })?;
+    warn_if_untested(version, console);
+    let objects = objects_of(version);
     for (seed, object) in seed.iter().flat_map(|seed| objects.iter().map(move |object| (seed, object))) {
         match seed.create_as_applied(object, true).await {
             Err(Error::Exists { .. }) => {}

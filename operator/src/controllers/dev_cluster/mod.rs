@@ -32,6 +32,7 @@ use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::{self, Assessment, Decision};
 use seedbed_planner::effect::Effect as _;
 use seedbed_planner::health_check::HealthCheckResult;
+use seedbed_planner::upgrade::version::{Version, untested_warning};
 
 use crate::cache::SharedWatches;
 use crate::error::ReconcileError;
@@ -86,6 +87,9 @@ async fn reconcile(cached: &DevCluster, ctx: &ControllerContext) -> Result<Actio
         };
     }
     let acts = !is_deleting && !cluster.spec.paused;
+    if acts {
+        warn_of_untested_version(&cluster, ctx).await;
+    }
     let expiry = if acts { expiry::reconcile(&api, &cluster, ctx).await? } else { None };
     if expiry == Some(Duration::ZERO) {
         return Ok(Action::requeue(POLL_INTERVAL));
@@ -116,6 +120,17 @@ async fn reconcile(cached: &DevCluster, ctx: &ControllerContext) -> Result<Actio
         return Ok(Action::requeue(INITIAL_SYNC_INTERVAL));
     }
     reconcile_normal(&api, &scope, due, ctx).await
+}
+
+/// Publishes a warning for each new spec whose version is newer than any that was tested.
+async fn warn_of_untested_version(cluster: &DevCluster, ctx: &ControllerContext) {
+    let observed = cluster.status.as_ref().and_then(|status| status.observed_generation);
+    if observed != cluster.metadata.generation
+        && let Some(note) =
+            Version::parse(&cluster.spec.version).and_then(|version| untested_warning(version.minor))
+    {
+        ctx.events.publish(cluster, EventType::Warning, "UntestedVersion", "Reconcile", note).await;
+    }
 }
 
 /// Reconciles a cluster that runs, and again when something is `due` at the latest.

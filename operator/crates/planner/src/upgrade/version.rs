@@ -5,6 +5,19 @@ use std::fmt;
 /// How many minor versions a kubelet can be older than its API server.
 pub const MAX_KUBELET_SKEW: u32 = 3;
 
+/// The newest minor version of Kubernetes 1 with which clusters were created, upgraded and rolled back.
+pub const NEWEST_TESTED_MINOR: u32 = 36;
+
+/// Returns a warning if this minor version of Kubernetes 1 is newer than any that was tested. Most releases need no change of
+/// Seedbed, so none is refused.
+pub fn untested_warning(minor: u32) -> Option<String> {
+    (minor > NEWEST_TESTED_MINOR).then(|| {
+        format!(
+            "Kubernetes 1.{minor} is newer than 1.{NEWEST_TESTED_MINOR}, the newest version that this Seedbed was tested with: if the cluster fails, update Seedbed or use 1.{NEWEST_TESTED_MINOR}"
+        )
+    })
+}
+
 /// A Kubernetes version. Pre-release and build suffixes are ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {

@@ -3,7 +3,7 @@
 use seedbed_crds::PreflightCheck;
 
 use super::{Findings, PreflightInput};
-use crate::upgrade::version::{MAX_KUBELET_SKEW, Version, kubelet_skew, upgrade_kind};
+use crate::upgrade::version::{MAX_KUBELET_SKEW, Version, kubelet_skew, untested_warning, upgrade_kind};
 
 pub(super) fn path(input: &PreflightInput, findings: &mut Findings) {
     let object = format!("DevCluster {}", input.cluster);
@@ -13,6 +13,8 @@ pub(super) fn path(input: &PreflightInput, findings: &mut Findings) {
     };
     if let Err(message) = upgrade_kind(*from, input.to) {
         findings.error(check, object, message);
+    } else if let Some(message) = untested_warning(input.to.minor) {
+        findings.warning(check, object, message);
     }
 }
 
@@ -66,6 +68,29 @@ mod tests {
     use super::super::input::tests::{assert_contains, healthy_cluster, single_finding};
     use super::*;
     use crate::Observed;
+    use crate::upgrade::version::NEWEST_TESTED_MINOR;
+
+    #[test]
+    fn untested_target_version_is_a_warning() {
+        let to_minor = |minor| {
+            let version = |minor| Version { major: 1, minor, patch: 0 };
+            let from = Observed::Known(version(minor - 1));
+            PreflightInput {
+                from,
+                to: version(minor),
+                nodes: Observed::Known(Vec::new()),
+                ..healthy_cluster()
+            }
+        };
+        let findings = |minor| {
+            let all = super::super::check(&to_minor(minor), &[]).into_iter();
+            all.filter(|found| found.check == PreflightCheck::VersionPath).collect::<Vec<_>>()
+        };
+        assert_eq!(findings(NEWEST_TESTED_MINOR), []);
+        let found = findings(NEWEST_TESTED_MINOR + 1);
+        assert_eq!(found[0].severity, PreflightSeverity::Warning);
+        assert_contains(&found[0].message, &["was tested with"]);
+    }
 
     #[test]
     fn unreachable_target_version_is_an_error() {
