@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "tests may panic")]
 
 mod common;
+#[path = "common/relocation.rs"]
+mod relocation;
 
 use std::{
     fs,
@@ -14,6 +16,7 @@ use std::{
 };
 
 use common::{init, join, network, scratch};
+use relocation::relocate;
 use seedbed_crds::{RegistryMirror, TimingProfile, TrustedCa};
 use seedbed_guest_agent::GuestFile;
 use seedbed_kubeadm::{
@@ -21,6 +24,7 @@ use seedbed_kubeadm::{
     job::{self, JobFiles, Machine},
 };
 use seedbed_pki::ClusterPki;
+use tempfile::TempDir;
 
 /// The script of all fake commands. It records each call in the file `calls`, and never sleeps.
 ///
@@ -54,14 +58,17 @@ fi
 exit 0
 "#;
 
-struct Guest(PathBuf);
+struct Guest(TempDir);
 
 impl Guest {
-    fn new(name: &str, hostname: &str) -> Self {
-        let root = scratch(name);
-        fs::create_dir_all(root.join("bin")).unwrap();
+    fn new(hostname: &str) -> Self {
+        Self::at(TempDir::new().unwrap(), hostname)
+    }
+
+    fn at(root: TempDir, hostname: &str) -> Self {
+        fs::create_dir_all(root.path().join("bin")).unwrap();
         for command in ["kubeadm", "kubectl", "systemctl", "ip", "sleep", "date"] {
-            let path = root.join("bin").join(command);
+            let path = root.path().join("bin").join(command);
             fs::write(&path, FAKE_COMMAND).unwrap();
             fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
         }
@@ -71,7 +78,7 @@ impl Guest {
     }
 
     fn path(&self, path: &str) -> PathBuf {
-        self.0.join(path.trim_start_matches('/'))
+        self.0.path().join(path.trim_start_matches('/'))
     }
 
     fn write(&self, path: &str, content: &[u8]) {
@@ -85,27 +92,23 @@ impl Guest {
         for file in &job.files {
             self.write(&file.path, &file.content);
         }
-        let root = self.0.to_str().unwrap();
-        let script = ["/run/", "/etc/", "/var/", "/proc/", "/sys/"]
-            .into_iter()
-            .fold(job.script.clone(), |script, top| {
-                script
-                    .replace(&format!(" {top}"), &format!(" {root}{top}"))
-                    .replace(&format!("='{top}"), &format!("='{root}{top}"))
-            })
-            .replace("'/usr/local/", &format!("'{root}/usr/local/"));
-        Command::new("bash")
-            .arg("-c")
-            .arg(script)
+        let root = self.0.path();
+        let mut patterns = vec!["'/usr/local/".to_owned()];
+        for top in ["/run/", "/etc/", "/var/", "/proc/", "/sys/"] {
+            patterns.extend([format!(" {top}"), format!("='{top}")]);
+        }
+        // The scripts wait without a limit, because the operator has one.
+        Command::new("timeout")
+            .args(["5m", "bash", "-c", &relocate(&job.script, root, &patterns)])
             .env("ROOT", root)
-            .env("PATH", format!("{root}/bin:/usr/bin:/bin"))
+            .env("PATH", format!("{}/bin:/usr/bin:/bin", root.display()))
             .output()
             .unwrap()
     }
 
     fn calls(&self) -> Vec<String> {
-        let calls = fs::read_to_string(self.0.join("calls")).unwrap_or_default();
-        let _ = fs::remove_file(self.0.join("calls"));
+        let calls = fs::read_to_string(self.path("/calls")).unwrap_or_default();
+        let _ = fs::remove_file(self.path("/calls"));
         calls
             .lines()
             .filter(|call| !call.starts_with("ip ") && !call.starts_with("sleep "))
@@ -168,7 +171,7 @@ const INIT: [&str; 7] = [
 
 #[test]
 fn init_installs_cas_and_deletes_secrets() {
-    let guest = Guest::new("script-init", "demo-cp-0");
+    let guest = Guest::new("demo-cp-0");
     assert_done(&guest.run(&init_job(&machine("demo-cp-0")).job));
     assert_eq!(guest.calls(), [&[CONTAINERD][..], &INIT].concat());
     assert!(guest.has("/etc/kubernetes/pki/etcd/ca.key") && guest.has("/etc/kubernetes/pki/sa.pub"));
@@ -176,8 +179,29 @@ fn init_installs_cas_and_deletes_secrets() {
 }
 
 #[test]
+fn scripts_run_in_a_directory_below_var() {
+    let guest = Guest::at(TempDir::new_in("/var/tmp").unwrap(), "demo-cp-0");
+    assert_done(&guest.run(&init_job(&machine("demo-cp-0")).job));
+    assert!(guest.has("/etc/kubernetes/pki/sa.pub"));
+}
+
+#[test]
+fn paths_are_relocated_only_once() {
+    assert_eq!(
+        relocate("cp /etc/ä /var/b x/var/c", Path::new("/var/etc"), &[" /etc/", " /var/", "/etc"]),
+        "cp /var/etc/etc/ä /var/etc/var/b x/var/c"
+    );
+}
+
+#[test]
+#[should_panic(expected = "set TMPDIR")]
+fn directory_with_a_space_is_refused() {
+    relocate("ls /etc/a", Path::new("/tmp/my files"), &[" /etc/"]);
+}
+
+#[test]
 fn init_runs_kubeadm_only_once() {
-    let guest = Guest::new("script-again", "demo-cp-0");
+    let guest = Guest::new("demo-cp-0");
     let mut machine = machine("demo-cp-0");
     machine.network = network().files([192, 168, 100, 10].into()).unwrap();
     let job = init_job(&machine);
@@ -192,7 +216,7 @@ fn init_runs_kubeadm_only_once() {
 
 #[test]
 fn init_resets_unfinished_attempt() {
-    let guest = Guest::new("script-retry", "demo-cp-0");
+    let guest = Guest::new("demo-cp-0");
     guest.write("/fail", b"1");
     let job = init_job(&machine("demo-cp-0"));
     let output = guest.run(&job.job);
@@ -207,7 +231,7 @@ fn init_resets_unfinished_attempt() {
 
 #[test]
 fn init_retries_while_api_server_is_busy() {
-    let guest = Guest::new("script-busy", "demo-cp-0");
+    let guest = Guest::new("demo-cp-0");
     guest.write("/busy", b"once\nagain\nand\nagain\n");
     assert_done(&guest.run(&init_job(&machine("demo-cp-0")).job));
     let failed = INIT[3..5].repeat(4);
@@ -216,7 +240,7 @@ fn init_retries_while_api_server_is_busy() {
 
 #[test]
 fn init_waits_for_api_server() {
-    let guest = Guest::new("script-unready", "demo-cp-0");
+    let guest = Guest::new("demo-cp-0");
     guest.write("/unready", b"");
     assert_done(&guest.run(&init_job(&machine("demo-cp-0")).job));
     assert_eq!(guest.calls(), [&[CONTAINERD][..], &INIT[..3], &INIT[2..]].concat());
@@ -224,7 +248,7 @@ fn init_waits_for_api_server() {
 
 #[test]
 fn join_runs_kubeadm_and_deletes_secrets() {
-    let guest = Guest::new("script-join", "demo-workers-0");
+    let guest = Guest::new("demo-workers-0");
     assert_done(&guest.run(&join_job(&machine("demo-workers-0"))));
     assert_eq!(guest.calls(), [CONTAINERD, "kubeadm join --config"]);
     assert!(!guest.has(SECRETS_DIR));
@@ -232,7 +256,7 @@ fn join_runs_kubeadm_and_deletes_secrets() {
 
 #[test]
 fn join_retries_while_api_server_is_busy() {
-    let guest = Guest::new("script-join-busy", "demo-workers-0");
+    let guest = Guest::new("demo-workers-0");
     guest.write("/busy", b"once\nagain\n");
     assert_done(&guest.run(&join_job(&machine("demo-workers-0"))));
     let failed = ["kubeadm join --config", "kubeadm reset --force"].repeat(2);
@@ -242,7 +266,7 @@ fn join_retries_while_api_server_is_busy() {
 
 #[test]
 fn join_is_repeated_only_after_success() {
-    let guest = Guest::new("script-join-again", "demo-workers-0");
+    let guest = Guest::new("demo-workers-0");
     guest.write("/run/cloud-init/result.json", b"{}");
     let mut machine = machine("demo-workers-0");
     machine.post_commands = vec!["[ -e \"$ROOT/passes\" ]".into()];
@@ -259,7 +283,7 @@ fn join_is_repeated_only_after_success() {
 
 #[test]
 fn reset_keeps_files_of_users() {
-    let guest = Guest::new("script-user-files", "demo-workers-0");
+    let guest = Guest::new("demo-workers-0");
     guest.write("/busy", b"once\n");
     guest.write("/run/cloud-init/result.json", b"{}");
     let mut machine = machine("demo-workers-0");
@@ -288,7 +312,7 @@ fn file_of_the_user_replaces_the_mirrors_of_a_registry() {
 
 #[test]
 fn join_does_not_retry_permanent_errors() {
-    let guest = Guest::new("script-join-refused", "demo-workers-0");
+    let guest = Guest::new("demo-workers-0");
     guest.write("/fail", b"2");
     let output = guest.run(&join_job(&machine("demo-workers-0")));
     assert_eq!(output.status.code(), Some(2));
@@ -298,7 +322,7 @@ fn join_does_not_retry_permanent_errors() {
 
 #[test]
 fn containerd_trusts_the_authorities_of_the_user() {
-    let guest = Guest::new("script-authorities", "demo-workers-0");
+    let guest = Guest::new("demo-workers-0");
     let bundle = "/etc/ssl/certs/ca-certificates.crt";
     guest.write(bundle, b"public\n");
     let mut machine = machine("demo-workers-0");
@@ -315,7 +339,7 @@ fn containerd_trusts_the_authorities_of_the_user() {
 
 #[test]
 fn user_commands_run_before_and_after_kubeadm() {
-    let guest = Guest::new("script-commands", "demo-workers-0");
+    let guest = Guest::new("demo-workers-0");
     guest.write("/run/cloud-init/result.json", b"{}");
     let mut machine = machine("demo-workers-0");
     machine.pre_commands = vec!["echo \"before $(echo it\\'s)\" >> \"$ROOT/calls\"".into(), "cat".into()];
@@ -326,7 +350,7 @@ fn user_commands_run_before_and_after_kubeadm() {
 
 #[test]
 fn relaxed_profile_restarts_containerd_before_kubeadm() {
-    let guest = Guest::new("script-relaxed", "demo-workers-0");
+    let guest = Guest::new("demo-workers-0");
     let mut machine = machine("demo-workers-0");
     machine.timing = TimingProfile::Relaxed;
     assert_done(&guest.run(&join_job(&machine)));
@@ -339,7 +363,7 @@ fn relaxed_profile_restarts_containerd_before_kubeadm() {
 
 #[test]
 fn failed_user_command_is_reported_by_index() {
-    let guest = Guest::new("script-failed-command", "demo-workers-0");
+    let guest = Guest::new("demo-workers-0");
     guest.write("/run/cloud-init/result.json", b"{}");
     let mut machine = machine("demo-workers-0");
     machine.pre_commands = vec!["true".into(), "false hunter2; echo not reached".into()];
@@ -357,7 +381,7 @@ fn failed_user_command_is_reported_by_index() {
 fn guest_follows_clock_of_host() {
     let script = include_str!("../../../../images/guest/rootfs/usr/lib/seedbed/follow-host-clock");
     let job = JobFiles { files: vec![], script: script.to_owned() };
-    let guest = Guest::new("script-clock", "demo-cp-0");
+    let guest = Guest::new("demo-cp-0");
     // The loop ends when `sleep` fails.
     guest.write("/bin/sleep", b"#!/bin/sh\nrm \"$ROOT/once\"\n");
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
@@ -373,7 +397,7 @@ fn guest_follows_clock_of_host() {
 fn kubelet_waits_once_on_a_copied_disk() {
     let script = include_str!("../../../../images/guest/rootfs/usr/lib/seedbed/hold-copied-node");
     let job = JobFiles { files: vec![], script: script.to_owned() };
-    let guest = Guest::new("script-hold", "demo-cp-0");
+    let guest = Guest::new("demo-cp-0");
     guest.write("/bin/sleep", b"#!/bin/sh\necho waits\n");
     guest.write("/var/lib/seedbed/domain-uuid", b"");
     let waits = |container: &str, hardware: &str| {

@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 use seedbed_kubeadm::upgrade::{JobInput, UpgradeJob, render};
 use sha2::{Digest as _, Sha256};
 
+use crate::relocation::relocate;
+
 pub const COMPONENTS: [&str; 4] = ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 /// The content of the fake etcd snapshot. Its SHA-256 digest follows it.
 pub const OBJECTS: &str = "all objects of before";
@@ -216,8 +218,7 @@ impl Guest {
             let text = String::from_utf8(file.content.clone()).unwrap();
             self.put(file.path.trim_start_matches('/'), &text);
         }
-        let mut script = rendered.script;
-        for directory in [
+        let directories = [
             "/var/lib/",
             "/etc/kubernetes",
             "/etc/seedbed",
@@ -225,9 +226,8 @@ impl Guest {
             "/run/seedbed/",
             "/dev/disk/",
             "/proc/$",
-        ] {
-            script = script.replace(directory, &format!("{}{directory}", self.0.path().display()));
-        }
+        ];
+        let mut script = relocate(&rendered.script, self.0.path(), &directories);
         if let Some(number) = killed_at {
             let trap = format!("set -T\nleft={number}\n{TRAP}");
             script = trap + &script;

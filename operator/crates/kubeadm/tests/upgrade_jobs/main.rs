@@ -7,4 +7,6 @@ mod control_plane;
 mod guest;
 mod kubelet;
 mod preload;
+#[path = "../common/relocation.rs"]
+mod relocation;
 mod restore;
