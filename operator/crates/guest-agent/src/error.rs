@@ -57,9 +57,7 @@ impl GuestError {
     /// Returns true if the operation may have succeeded: observe the guest before acting again.
     pub fn outcome_unknown(&self) -> bool {
         match self {
-            Self::Host(error) => {
-                error.outcome_unknown() || matches!(error, HypervisorError::AgentUnresponsive { .. })
-            }
+            Self::Host(error) => error.outcome_unknown(),
             Self::Unfinished { .. } => true,
             Self::Malformed { .. } | Self::Failed { .. } | Self::Invalid { .. } => false,
         }

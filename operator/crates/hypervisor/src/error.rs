@@ -59,7 +59,8 @@ pub enum HypervisorError {
         /// The attempted operation.
         operation: String,
     },
-    /// The guest agent does not respond: it has not started yet, or it stopped.
+    /// The guest agent does not respond: it has not started yet, it stopped, or it is slow. It may have executed
+    /// the command.
     #[error("{operation}: the guest agent of {domain} does not respond: {message}")]
     AgentUnresponsive {
         /// The attempted operation.
@@ -90,7 +91,7 @@ pub const BUSY_MESSAGE: &str = "too many calls are waiting for this host; nothin
 impl HypervisorError {
     /// Returns true if the operation may have succeeded: observe the host before acting again.
     pub fn outcome_unknown(&self) -> bool {
-        matches!(self, Self::Unavailable { .. } | Self::TimedOut { .. })
+        matches!(self, Self::Unavailable { .. } | Self::TimedOut { .. } | Self::AgentUnresponsive { .. })
     }
 
     /// Returns the message without the operation if the host was unreachable or did not respond in time.

@@ -293,8 +293,8 @@ pub trait Hypervisor: Send + Sync + 'static {
 
     /// Sends a guest agent command (JSON) and returns the response (JSON). `timeout` limits the wait for the
     /// guest. Returns [`HypervisorError::OperationFailed`] with the agent's message if the agent reports an
-    /// error, and [`HypervisorError::AgentUnresponsive`] if the agent is not running, in which case the
-    /// command was not executed.
+    /// error, and [`HypervisorError::AgentUnresponsive`] if the agent does not respond. The command may
+    /// have been executed then, because libvirt before 11.2 reports a late response in the same way.
     async fn agent_command(
         &self,
         domain: &str,

@@ -231,6 +231,30 @@ async fn control_group_removed_during_read_is_missing() {
     assert_eq!(guest.job_state("t1", 100).await, Ok(JobState::NotStarted));
 }
 
+/// Executes each command, and then reports what libvirt before 11.2 reports if the response is late.
+struct LateResponses;
+
+impl Middleware for LateResponses {
+    async fn handle(
+        &self,
+        _: Call<'_>,
+        run: impl Future<Output = Result<HostResponse, HypervisorError>> + Send + 'static,
+    ) -> Result<HostResponse, HypervisorError> {
+        run.await?;
+        let (operation, domain, message) = Default::default();
+        Err(HypervisorError::AgentUnresponsive { operation, domain, message })
+    }
+}
+
+#[tokio::test]
+async fn unresponsive_agent_may_have_started_the_job() {
+    let setting = Setting::new().await;
+    let host = WithMiddleware::new(setting.host.clone(), LateResponses);
+    let guest = Guest::new(Arc::new(host), NAME, setting.owner.clone(), Arc::new(NoSleep));
+    assert!(guest.start(&job()).await.unwrap_err().outcome_unknown());
+    assert_ne!(setting.guest.start(&job()).await.unwrap(), StartOutcome::Started, "the job runs twice");
+}
+
 #[tokio::test]
 async fn agent_errors_are_not_missing_jobs() {
     let setting = Setting::new().await;

@@ -14,7 +14,8 @@ pub(super) enum ErrorKind {
     Unsupported,
     /// The connection cannot be established or was lost.
     Connection,
-    /// The guest agent is not running, or did not respond before the command was sent.
+    /// The guest agent is not running, or did not respond before the command was sent. libvirt before 11.2 also
+    /// reports [`Self::AgentTimedOut`] this way.
     AgentUnresponsive,
     /// The guest agent did not respond to the command in time.
     AgentTimedOut,
