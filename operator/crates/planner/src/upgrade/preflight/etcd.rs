@@ -28,6 +28,10 @@ pub(super) fn healthy(input: &PreflightInput, findings: &mut Findings) {
 /// <https://etcd.io/docs/latest/upgrades/>.
 const OLDEST_SOURCES: [(u32, u32); 2] = [(5, 26), (6, 11)];
 
+/// The minor version of etcd that kubeadm itself upgrades from an older patch: Kubernetes 1.36 has etcd 3.6.8 up to v1.36.8 at least,
+/// and 1.37 has 3.7. An error would leave no way to 1.37.
+const UPGRADED_BY_KUBEADM: u32 = 6;
+
 /// Checks that etcd supports the step between the versions of both releases. It is upgraded after the point of no return.
 pub(super) fn path(input: &PreflightInput, findings: &mut Findings) {
     let Some((old, new)) = &input.etcd else { return };
@@ -35,6 +39,15 @@ pub(super) fn path(input: &PreflightInput, findings: &mut Findings) {
     let parse = |tag: &str| Version::parse(&format!("v{}", tag.trim_start_matches('v').split('-').next()?));
     let Some((from, to)) = parse(old).zip(parse(new)) else { return };
     let oldest = OLDEST_SOURCES.iter().find(|(minor, _)| *minor == from.minor).map_or(0, |(_, patch)| *patch);
+    let object = format!("DevCluster {}", input.cluster);
+    if from.minor == UPGRADED_BY_KUBEADM && to.minor == from.minor + 1 && from.patch < oldest {
+        let message = format!(
+            "the upgrade replaces etcd {old} by {new}, as kubeadm does, although etcd asks for 3.{}.{oldest} or later before that step: if you need the cluster's data, first run `kubectl seedbed snapshot create {}`",
+            from.minor, input.cluster
+        );
+        findings.warning(PreflightCheck::Etcd, object, message);
+        return;
+    }
     let problem = if to.minor > from.minor + 1 || to.minor < from.minor {
         "etcd moves only to its next minor version".to_owned()
     } else if to.minor > from.minor && from.patch < oldest {
@@ -45,7 +58,7 @@ pub(super) fn path(input: &PreflightInput, findings: &mut Findings) {
     let message = format!(
         "the upgrade would replace etcd {old} by {new}, but {problem}: first upgrade to a release of Kubernetes whose spec.components.etcd meets that"
     );
-    findings.error(PreflightCheck::Etcd, format!("DevCluster {}", input.cluster), message);
+    findings.error(PreflightCheck::Etcd, object, message);
 }
 
 /// Explains an error of etcd's health check: <https://etcd.io/docs/v3.6/op-guide/monitoring/#health-check>.
@@ -97,7 +110,7 @@ mod tests {
     }
 
     #[rstest]
-    #[case("3.6.8-0", "3.7.0-0", Some("3.6.11 or later"))]
+    #[case("3.5.24-0", "3.6.5-0", Some("3.5.26 or later"))]
     #[case("3.5.26-0", "3.7.0-0", Some("next minor version"))]
     #[case("3.6.11-0", "3.7.0-0", None)]
     #[case("v3.6.5", "v3.6.8", None)]
@@ -112,6 +125,15 @@ mod tests {
             Some(part) => assert_contains(&single_finding(&input).2, &[old, part]),
             None => assert_eq!(super::super::check(&input, &[]), []),
         }
+    }
+
+    #[test]
+    fn step_of_etcd_to_kubernetes_1_37_is_a_warning() {
+        let mut input = with_control_plane(|_| {});
+        input.etcd = Some(("3.6.8-0".into(), "3.7.0-0".into()));
+        let (severity, _, message) = single_finding(&input);
+        assert_eq!(severity, PreflightSeverity::Warning);
+        assert_contains(&message, &["3.6.11 or later", "snapshot create demo"]);
     }
 
     #[test]
