@@ -1,0 +1,209 @@
+//! The images of add-ons, and the image that installs them.
+
+use std::{
+    ffi::{OsStr, OsString},
+    fs,
+    path::{Path, PathBuf},
+    str::FromStr,
+};
+
+use super::{charts, programs::Program, release::kube_proxy_base};
+use crate::{
+    cache::{self, Entry, name_of},
+    error::{Error, Result},
+    fetch::{conda::Packages, images},
+    pins::pinned,
+    process::{assemble, compile},
+    session::Session,
+    settings::Source,
+    sources::{Offer, provide},
+};
+
+/// Part of the inputs of downloaded images. Another value would make every user download them again.
+const RECIPE: &str = "ba6e76401e5c4770cd30333981a9e47e98cc400880fa9229c6c3e69d73815197 \
+                      2d20d69ff6b539518e3da82a64886398ebe499473ed45da518502eb91b1584db";
+
+/// An add-on or pod network whose images Seedbed can provide.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Addon {
+    Flannel,
+    NetworkPolicies,
+    LocalPathProvisioner,
+    MetalLb,
+    MetricsServer,
+    Traefik,
+}
+
+impl Addon {
+    pub const ALL: [Self; 6] = [
+        Self::Flannel,
+        Self::NetworkPolicies,
+        Self::LocalPathProvisioner,
+        Self::MetalLb,
+        Self::MetricsServer,
+        Self::Traefik,
+    ];
+    /// Those of the sample cluster.
+    pub const OF_SAMPLE: [Self; 4] =
+        [Self::MetalLb, Self::LocalPathProvisioner, Self::MetricsServer, Self::Traefik];
+
+    pub fn name(self) -> &'static str {
+        self.facts().0
+    }
+
+    /// Returns its name, and its images with the keys of their versions. The first version is that of the add-on.
+    fn facts(self) -> (&'static str, &'static [(&'static str, &'static str)]) {
+        match self {
+            Self::Flannel => (
+                "flannel",
+                &[
+                    ("ghcr.io/flannel-io/flannel", "FLANNEL"),
+                    ("ghcr.io/flannel-io/flannel-cni-plugin", "FLANNEL_CNI_PLUGIN"),
+                ],
+            ),
+            Self::NetworkPolicies => (
+                "kube-network-policies",
+                &[("registry.k8s.io/networking/kube-network-policies", "KUBE_NETWORK_POLICIES")],
+            ),
+            Self::LocalPathProvisioner => (
+                "local-path-provisioner",
+                &[("docker.io/rancher/local-path-provisioner", "LOCAL_PATH_PROVISIONER")],
+            ),
+            Self::MetalLb => (
+                "metallb",
+                &[("quay.io/metallb/controller", "METALLB"), ("quay.io/metallb/speaker", "METALLB")],
+            ),
+            Self::MetricsServer => {
+                ("metrics-server", &[("registry.k8s.io/metrics-server/metrics-server", "METRICS_SERVER")])
+            }
+            Self::Traefik => ("traefik", &[("docker.io/library/traefik", "TRAEFIK")]),
+        }
+    }
+}
+
+impl FromStr for Addon {
+    type Err = Error;
+
+    fn from_str(name: &str) -> Result<Self> {
+        let unknown = || {
+            let expected = format!("one of {}", Self::ALL.map(Self::name).join(", "));
+            Error::unexpected("the add-on", format!("no images of '{name}'"), expected)
+        };
+        Self::ALL.into_iter().find(|addon| addon.name() == name).ok_or_else(unknown)
+    }
+}
+
+/// Returns the folder with `images/*.tar` and `images.txt` of an add-on. Images that are built here have their official names too.
+pub fn addon_images(session: &Session<'_>, addon: Addon) -> Result<PathBuf> {
+    let (name, parts) = addon.facts();
+    let version = pinned(parts.first().map_or("", |(_, key)| key))?;
+    let images = parts
+        .iter()
+        .map(|(image, key)| Ok(format!("{image}:{}", pinned(key)?)))
+        .collect::<Result<Vec<_>>>()?;
+    let digests = cache::digest(images::PINNED_DIGESTS.as_bytes());
+    let inputs = format!("{} {} {RECIPE} {digests}", images.join(" "), pinned("GUEST_SUITE")?);
+    let entry = Entry::new(session, &format!("download-{name}-{version}"), &inputs);
+    let probe = || {
+        images.iter().take(usize::from(!entry.exists())).try_for_each(|image| images::probe(session, image))
+    };
+    let build = |programs: &Path| {
+        // Only this part needs root.
+        kube_proxy_base(session)?;
+        if addon == Addon::Flannel {
+            return compile(session, "flannel", &[""; 0]);
+        }
+        let arguments =
+            [name.as_ref(), programs.as_os_str()].into_iter().chain(images.iter().map(OsStr::new));
+        compile(session, "addon-build", &arguments.collect::<Vec<_>>())
+    };
+    let mut offers = vec![Offer::new(Source::Official, probe, || {
+        entry.get(|folder, scratch| download(session, &images, folder, scratch))
+    })];
+    if addon == Addon::Traefik {
+        let packages = Packages { session, version, wanted: &["traefik:traefik"] };
+        offers.push(Offer::new(
+            Source::CondaForge,
+            move || packages.check(),
+            move || build(&packages.take()?),
+        ));
+    }
+    offers.push(Offer::build(session, || build(Path::new(""))));
+    provide(session, name, version, &offers)
+}
+
+fn download(session: &Session<'_>, references: &[String], folder: &Path, scratch: &Path) -> Result<()> {
+    cache::create_dir(&folder.join("images"))?;
+    let line = |image: &String| {
+        let name = image.rsplit('/').next().and_then(|last| last.split(':').next()).unwrap_or_default();
+        let mut destination = OsString::from("oci-archive:");
+        destination.push(folder.join(format!("images/{name}.tar:{image}")));
+        Ok(format!("{image} {}\n", images::copy(session, image, &destination, scratch)?.trim()))
+    };
+    let (lines, list) = (references.iter().map(line).collect::<Result<String>>()?, folder.join("images.txt"));
+    fs::write(&list, lines).map_err(Error::file("write", &list))
+}
+
+/// The image with Helm and the charts, and the image that creates the directories of volumes.
+pub struct Installer {
+    /// It has `images/*.tar` and `images.txt`, and for tests the content of the first image in `bin` and `charts`.
+    pub folder: PathBuf,
+    /// The charts that it lacks, each with the reason. The add-ons of all others work.
+    pub missing: Vec<(&'static str, Error)>,
+}
+
+/// Builds the installer with the kubectl of this Kubernetes version.
+pub fn installer(session: &Session<'_>, version: &str) -> Result<Installer> {
+    let base = kube_proxy_base(session)?;
+    let kubernetes = Program::Kubernetes.get(session, version)?;
+    let helm = Program::Helm.get(session, pinned("HELM")?)?;
+    let (mut arguments, mut missing) = (vec![base, kubernetes, helm], Vec::new());
+    // The charts are small, so the image has all of them. A node that reaches the official registries then needs no further command.
+    for name in charts::all().map(|chart| chart.name).filter(|name| !name.starts_with("argocd-")) {
+        match charts::chart(session, name) {
+            Ok(folder) => arguments.extend([name.into(), folder]),
+            Err(error) => missing.push((name, error)),
+        }
+    }
+    let arguments: Vec<&dyn AsRef<OsStr>> = arguments.iter().map(|path| path as _).collect();
+    Ok(Installer { folder: assemble(session, "addon-installer", &arguments)?, missing })
+}
+
+/// Returns one folder with the complete installer and the images of the sample's add-ons.
+pub fn addons(session: &Session<'_>, version: &str) -> Result<PathBuf> {
+    let Installer { folder: installer, missing } = installer(session, version)?;
+    if let Some((_, error)) = missing.into_iter().next() {
+        return Err(error);
+    }
+    let images = Addon::OF_SAMPLE.into_iter().map(|addon| addon_images(session, addon));
+    let parts = [Ok(installer.clone())].into_iter().chain(images).collect::<Result<Vec<_>>>()?;
+    let inputs: Vec<String> = parts.iter().map(|part| name_of(part)).collect();
+    Entry::new(session, "addons", &inputs.join(" ")).get(|folder, _| {
+        ["bin", "charts"]
+            .iter()
+            .try_for_each(|name| cache::link(&installer.join(name), &folder.join(name)))?;
+        let mut lines = String::new();
+        for part in &parts {
+            cache::link(&part.join("images"), &folder.join("images"))?;
+            lines += &fs::read_to_string(part.join("images.txt"))
+                .map_err(Error::file("read the list of", part))?;
+        }
+        fs::write(folder.join("images.txt"), lines).map_err(Error::file("write to", folder))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addons_of_the_sample_are_those_in_its_file() {
+        let sample = include_str!("../../../config/samples/devcluster.yaml");
+        let mut named: Vec<&str> =
+            sample.lines().filter_map(|line| line.strip_prefix("    - name: ")?.split(' ').next()).collect();
+        let mut provided = Addon::OF_SAMPLE.map(Addon::name);
+        named.sort_unstable();
+        provided.sort_unstable();
+        assert_eq!(named, provided);
+    }
+}

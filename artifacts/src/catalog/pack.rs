@@ -1,0 +1,98 @@
+//! Packed releases, which `make dist` writes.
+
+use std::{
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+    process::Stdio,
+};
+
+use crate::{
+    archive,
+    cache::Entry,
+    error::{Error, Result},
+    fetch::files::Remote,
+    process::{as_owner, last_words, output},
+    progress::Progress,
+    session::Session,
+};
+
+const FORMAT: &str = "1";
+const EXPECTED: &str = "a complete seedbed-release-VERSION.tar.zst of `make dist`";
+
+/// An unpacked release.
+pub struct Pack {
+    pub version: String,
+    pub release: PathBuf,
+    /// The folder with the archives of the add-ons' images.
+    pub addons: PathBuf,
+}
+
+/// Unpacks a file or URL. A URL needs its checksum at the same URL with `.sha256` appended. zstd checks a file.
+pub fn unpack(session: &Session<'_>, pack: &str) -> Result<Pack> {
+    let folder = if pack.starts_with("http://") || pack.starts_with("https://") {
+        let remote = Remote::new(session, pack)?;
+        let digest = remote.published_digest(&Remote::new(session, &format!("{pack}.sha256"))?)?;
+        Entry::new(session, "pack", &digest).get(|folder, scratch| {
+            session.reporter.step(&format!("unpacking {}", remote.shown()));
+            remote.download(&digest, &scratch.join("pack"))?;
+            extract(session, &remote.shown(), &scratch.join("pack"), folder)
+        })?
+    } else {
+        let file = fs::canonicalize(pack).ok().filter(|file| file.is_file() && File::open(file).is_ok());
+        let file = file.ok_or_else(|| {
+            Error::unexpected(
+                format!("cannot read the packed release {pack}"),
+                "no such file",
+                "a file or an http or https URL",
+            )
+        })?;
+        Entry::new(session, "pack", &identity(session, &file)?).get(|folder, _| {
+            session.reporter.step(&format!("unpacking {pack}"));
+            extract(session, pack, &file, folder)
+        })?
+    };
+    let release = folder.join("release");
+    let object = release.join("kubernetesrelease.json");
+    let text = fs::read(&object).map_err(Error::file("read", &object))?;
+    let version = serde_json::from_slice::<serde_json::Value>(&text).unwrap_or_default()["spec"]["version"]
+        .as_str()
+        .map(str::to_owned);
+    let version = version.ok_or_else(|| {
+        Error::unexpected(object.display().to_string(), "no version", "a KubernetesRelease")
+    })?;
+    Ok(Pack { version, release, addons: folder.join("addons") })
+}
+
+/// Returns the path, size and time of a file. Existing entries are named after this exact text, with its local time zone.
+fn identity(session: &Session<'_>, file: &Path) -> Result<String> {
+    let output = output(session, "stat", as_owner(session, "stat").args(["--format", "%n %s %y"]).arg(file))?;
+    if !output.status.success() {
+        return Err(Error::Program { program: "stat".to_owned(), message: last_words(&output) });
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
+}
+
+fn extract(session: &Session<'_>, shown: &str, file: &Path, folder: &Path) -> Result<()> {
+    let task = session.task("the packed release");
+    task.show(Progress::Text("unpacking"));
+    let start = |source| Error::Start { program: "zstd".to_owned(), source };
+    let mut zstd = as_owner(session, "zstd");
+    zstd.args(["--quiet", "--decompress", "--stdout"])
+        .stdin(File::open(file).map_err(Error::file("read", file))?);
+    let mut zstd = zstd.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(start)?;
+    let unpacked = zstd.stdout.take().map_or(Ok(()), |tar| archive::all(tar, folder));
+    let output = zstd.wait_with_output().map_err(start)?;
+    let decompressed =
+        if output.status.success() { Ok(()) } else { Err(io::Error::other(last_words(&output))) };
+    unpacked.and(decompressed).map_err(archive::failure(shown, EXPECTED))?;
+    match fs::read_to_string(folder.join("format")) {
+        Ok(format) if format.trim() == FORMAT => Ok(()),
+        Ok(format) => Err(Error::unexpected(
+            shown,
+            format!("the format version {:.20}", format.trim()),
+            format!("{FORMAT}: use the release of Seedbed that packed it"),
+        )),
+        Err(_) => Err(Error::unexpected(shown, "an archive that is no packed release", EXPECTED)),
+    }
+}

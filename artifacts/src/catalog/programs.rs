@@ -1,0 +1,242 @@
+//! The programs whose official releases are archives with a checksum.
+
+use std::path::PathBuf;
+
+use crate::{
+    archive,
+    cache::{self, Entry},
+    error::{Error, Result},
+    fetch::{conda::Packages, files::Remote},
+    pins::require_version,
+    process::compile,
+    session::Session,
+    settings::Source,
+    sources::{Offer, provide},
+};
+
+/// Ends the inputs of these entries. Another value would make every user download them again.
+const RECIPE: &str = "fbaf2f3468d1a0db75aff26eee4fcebd90413d4772524eaf2420b0f856f4cf86";
+
+const KUBERNETES: [&str; 7] = [
+    "kubeadm",
+    "kubelet",
+    "kubectl",
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-scheduler",
+    "kube-proxy",
+];
+const CONTAINERD: [&str; 3] = ["containerd", "containerd-shim-runc-v2", "ctr"];
+const ETCD: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Program {
+    Kubernetes,
+    Etcd,
+    Containerd,
+    CoreDns,
+    Helm,
+    Kustomize,
+    /// The image registry, for a machine whose distribution has not installed one.
+    Registry,
+}
+
+/// An official release.
+struct Archive {
+    url: String,
+    checksums: String,
+    /// The paths of the programs in it.
+    paths: Vec<String>,
+}
+
+impl Program {
+    /// Returns the folder that has the programs of this project in `bin`.
+    pub fn get(self, session: &Session<'_>, version: &str) -> Result<PathBuf> {
+        require_version(version)?;
+        let archive = self.archive(version);
+        let check = || {
+            archive.check(session).map_err(|error| match (self, error) {
+                (Self::Registry, Error::Unavailable(reason)) => Error::Unavailable(format!(
+                    "{reason}; install the package docker-registry or docker-distribution instead"
+                )),
+                (_, error) => error,
+            })
+        };
+        let mut offers = vec![Offer::new(Source::Official, check, || archive.take(session))];
+        offers.extend(self.packages().map(|wanted| Packages { session, version, wanted }.offer()));
+        if self != Self::Registry {
+            offers.push(Offer::build(session, || self.build(session, version)));
+        }
+        provide(session, self.name(), version, &offers)
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Kubernetes => "kubernetes",
+            Self::Etcd => "etcd",
+            Self::Containerd => "containerd",
+            Self::CoreDns => "coredns",
+            Self::Helm => "helm",
+            Self::Kustomize => "kustomize",
+            Self::Registry => "registry",
+        }
+    }
+
+    fn archive(self, version: &str) -> Archive {
+        let number = version.trim_start_matches('v');
+        let github = |repository: &str, file: &str| {
+            format!("https://github.com/{repository}/releases/download/{version}/{file}")
+        };
+        let below =
+            |folder: &str, programs: &[&str]| programs.iter().map(|name| format!("{folder}{name}")).collect();
+        let with_checksum =
+            |url: String, ending: &str, paths| Archive { checksums: format!("{url}.{ending}"), url, paths };
+        match self {
+            Self::Kubernetes => {
+                let url = format!("https://dl.k8s.io/{version}/kubernetes-server-linux-amd64.tar.gz");
+                with_checksum(url, "sha256", below("kubernetes/server/bin/", &KUBERNETES))
+            }
+            Self::Etcd => Archive {
+                url: github("etcd-io/etcd", &format!("etcd-{version}-linux-amd64.tar.gz")),
+                checksums: github("etcd-io/etcd", "SHA256SUMS"),
+                paths: below(&format!("etcd-{version}-linux-amd64/"), &ETCD),
+            },
+            // The static programs run on this machine too, which imports images with them.
+            Self::Containerd => {
+                let url = github(
+                    "containerd/containerd",
+                    &format!("containerd-static-{number}-linux-amd64.tar.gz"),
+                );
+                with_checksum(url, "sha256sum", below("bin/", &CONTAINERD))
+            }
+            Self::CoreDns => {
+                let url = github("coredns/coredns", &format!("coredns_{number}_linux_amd64.tgz"));
+                with_checksum(url, "sha256", below("", &["coredns"]))
+            }
+            Self::Helm => {
+                let url = format!("https://get.helm.sh/helm-{version}-linux-amd64.tar.gz");
+                with_checksum(url, "sha256", below("linux-amd64/", &["helm"]))
+            }
+            Self::Kustomize => {
+                let release = format!(
+                    "https://github.com/kubernetes-sigs/kustomize/releases/download/kustomize/{version}"
+                );
+                Archive {
+                    url: format!("{release}/kustomize_{version}_linux_amd64.tar.gz"),
+                    checksums: format!("{release}/checksums.txt"),
+                    paths: below("", &["kustomize"]),
+                }
+            }
+            Self::Registry => {
+                let url =
+                    github("distribution/distribution", &format!("registry_{number}_linux_amd64.tar.gz"));
+                with_checksum(url, "sha256", below("", &["registry"]))
+            }
+        }
+    }
+
+    /// Returns its packages on conda-forge.
+    fn packages(self) -> Option<&'static [&'static str]> {
+        match self {
+            Self::Kubernetes => Some(&[
+                "kubernetes-server:kube-apiserver,kube-controller-manager,kube-scheduler",
+                "kubernetes-node:kubeadm,kubelet,kube-proxy",
+                "kubernetes-client:kubectl",
+            ]),
+            Self::Etcd => Some(&["etcd:etcd,etcdctl,etcdutl"]),
+            Self::Helm => Some(&["kubernetes-helm:helm"]),
+            Self::Kustomize => Some(&["kustomize:kustomize"]),
+            Self::Containerd | Self::CoreDns | Self::Registry => None,
+        }
+    }
+
+    fn build(self, session: &Session<'_>, version: &str) -> Result<PathBuf> {
+        let go_build = |module: &str, rest: &[String]| {
+            compile(session, "go-build", &[&[module.to_owned(), version.to_owned()], rest].concat())
+        };
+        let commands = |module: &str, names: &[&str], ldflags: String| {
+            let packages = names.iter().map(|name| format!("{module}/cmd/{name}"));
+            go_build(module, &packages.chain(["--".to_owned(), ldflags]).collect::<Vec<_>>())
+        };
+        // The command is in the root of the module.
+        let root = |module: &str, name: &str| go_build(module, &[format!("{module}={name}")]);
+        let major = version.split('.').next().unwrap_or_default();
+        match self {
+            Self::Kubernetes => commands("k8s.io/kubernetes", &KUBERNETES, kubernetes_ldflags(version)),
+            Self::Etcd => {
+                let server = root("go.etcd.io/etcd/server/v3", "etcd")?;
+                let ctl = root("go.etcd.io/etcd/etcdctl/v3", "etcdctl")?;
+                let utl = root("go.etcd.io/etcd/etcdutl/v3", "etcdutl")?;
+                cache::gather(
+                    session,
+                    &format!("etcd-{version}"),
+                    &[&server, &ctl, &utl].map(|part| (part.as_path(), "bin", "bin")),
+                )
+            }
+            Self::Containerd => {
+                let module = "github.com/containerd/containerd/v2";
+                commands(module, &CONTAINERD, format!("-X {module}/version.Version={version}"))
+            }
+            // It has only the plugins that this file imports.
+            Self::CoreDns => go_build(
+                "github.com/coredns/coredns",
+                &[session.settings.scripts.join("coredns.go").display().to_string()],
+            ),
+            Self::Helm => {
+                go_build(&format!("helm.sh/helm/{major}"), &[format!("helm.sh/helm/{major}/cmd/helm")])
+            }
+            Self::Kustomize => root(&format!("sigs.k8s.io/kustomize/kustomize/{major}"), "kustomize"),
+            Self::Registry => Err(Error::Unavailable("Seedbed cannot build the registry".to_owned())),
+        }
+    }
+}
+
+fn kubernetes_ldflags(version: &str) -> String {
+    let mut numbers = version.trim_start_matches('v').split('.');
+    let (major, minor) = (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default());
+    // A Go module does not contain the commit. Kubernetes calls a build from such a source `archive`.
+    let flags = ["k8s.io/component-base/version", "k8s.io/client-go/pkg/version"].map(|package| {
+        format!(
+            " -X {package}.gitVersion={version} -X {package}.gitMajor={major} -X {package}.gitMinor={minor} \
+             -X {package}.gitTreeState=archive -X {package}.gitCommit="
+        )
+    });
+    flags.concat()
+}
+
+/// Downloads any official archive, and returns the folder that has the programs at these paths in `bin`.
+pub fn official_archive(
+    session: &Session<'_>,
+    url: &str,
+    checksums: &str,
+    paths: &[String],
+) -> Result<PathBuf> {
+    Archive { url: url.to_owned(), checksums: checksums.to_owned(), paths: paths.to_vec() }.take(session)
+}
+
+impl Archive {
+    fn entry<'a>(&self, session: &'a Session<'a>) -> Entry<'a> {
+        let file = self.url.rsplit('/').next().unwrap_or_default();
+        let name = ["-linux", "_linux"]
+            .iter()
+            .fold(file, |name, platform| name.split(platform).next().unwrap_or(name));
+        Entry::new(
+            session,
+            &format!("download-{name}"),
+            &format!("{} {} {RECIPE}", self.url, self.paths.join(" ")),
+        )
+    }
+
+    fn check(&self, session: &Session<'_>) -> Result<()> {
+        if self.entry(session).exists() { Ok(()) } else { Remote::official(session, &self.url)?.probe() }
+    }
+
+    fn take(&self, session: &Session<'_>) -> Result<PathBuf> {
+        self.entry(session).get(|entry, scratch| {
+            let (remote, file) = (Remote::official(session, &self.url)?, scratch.join("archive"));
+            remote
+                .download(&remote.published_digest(&Remote::official(session, &self.checksums)?)?, &file)?;
+            archive::programs(session, &remote.name, &file, &self.paths, &entry.join("bin"))
+        })
+    }
+}

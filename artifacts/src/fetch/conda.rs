@@ -1,0 +1,119 @@
+//! Takes programs from conda-forge. micromamba checks each package against the digest in the channel's index.
+
+use std::path::{Path, PathBuf};
+
+use super::retry::{Failure, persist};
+use crate::{
+    archive::make_executable,
+    cache::{self, Entry},
+    error::{Error, Result},
+    pins::require_version,
+    process::{self, as_owner, last_words},
+    progress::Progress,
+    session::Session,
+    settings::Source,
+    sources::Offer,
+};
+
+/// Ends the inputs of these entries. Another value would make every user download them again.
+const RECIPE: &str = "966fd463bc288c6bdab757bbe9ce475a3064d008dcaee4b10d6ed01636afae6f";
+
+/// Packages of one version, each as `PACKAGE:PROGRAM[,PROGRAM…]`.
+#[derive(Clone, Copy)]
+pub(crate) struct Packages<'a> {
+    pub(crate) session: &'a Session<'a>,
+    pub(crate) version: &'a str,
+    pub(crate) wanted: &'a [&'a str],
+}
+
+/// Returns the folder with these programs in `bin`, or nothing if micromamba is not installed or cannot get that version.
+pub fn prebuilt(session: &Session<'_>, version: &str, wanted: &[&str]) -> Result<Option<PathBuf>> {
+    require_version(version)?;
+    let packages = Packages { session, version, wanted };
+    match packages.check() {
+        Err(Error::Unavailable(_)) => Ok(None),
+        checked => checked.and_then(|()| packages.take()).map(Some),
+    }
+}
+
+impl<'a> Packages<'a> {
+    pub(crate) fn offer(self) -> Offer<'a> {
+        Offer::new(Source::CondaForge, move || self.check(), move || self.take())
+    }
+
+    pub(crate) fn check(self) -> Result<()> {
+        if self.entry().exists() {
+            return Ok(());
+        }
+        cache::open(&self.session.settings.cache)?;
+        self.create(&self.session.settings.cache.join("micromamba/probe"), true)
+    }
+
+    pub(crate) fn take(self) -> Result<PathBuf> {
+        self.entry().get(|entry, scratch| {
+            let prefix = scratch.join("programs");
+            self.create(&prefix, false)?;
+            cache::create_dir(&entry.join("bin"))?;
+            self.parts().flat_map(|(_, programs)| programs.split(',')).try_for_each(|program| {
+                let (from, to) = (prefix.join("bin").join(program), entry.join("bin").join(program));
+                std::fs::copy(&from, &to).map_err(Error::file("copy", &from))?;
+                make_executable(&to)
+            })
+        })
+    }
+
+    fn parts(self) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.wanted.iter().map(|part| part.split_once(':').unwrap_or((part, part)))
+    }
+
+    fn name(self) -> String {
+        format!("{}-{}", self.parts().next().unwrap_or_default().0, self.version)
+    }
+
+    fn entry(self) -> Entry<'a> {
+        let inputs = format!("{} {} {RECIPE}", self.version, self.wanted.join(" "));
+        Entry::new(self.session, &format!("prebuilt-{}", self.name()), &inputs)
+    }
+
+    /// Installs the packages. The user's list of environments and cache of packages stay as they are.
+    fn create(self, prefix: &Path, is_dry_run: bool) -> Result<()> {
+        let (session, name) = (self.session, self.name());
+        if !session.settings.has_program("micromamba") {
+            return Err(Error::Unavailable("micromamba is not installed".to_owned()));
+        }
+        let task = session.task(&name);
+        task.show(Progress::Text(if is_dry_run {
+            "asking conda-forge"
+        } else {
+            "downloading from conda-forge"
+        }));
+        let mut command = as_owner(session, "micromamba");
+        command.env("MAMBA_REGISTER_ENVS", "false").args([
+            "create",
+            "--yes",
+            "--json",
+            "--no-deps",
+            "--platform=linux-64",
+        ]);
+        command
+            .args(["--override-channels", "--channel=conda-forge"])
+            .args(is_dry_run.then_some("--dry-run"));
+        command
+            .arg("--root-prefix")
+            .arg(session.settings.cache.join("micromamba"))
+            .arg("--prefix")
+            .arg(prefix);
+        command.args(
+            self.parts().map(|(package, _)| format!("{package}=={}", self.version.trim_start_matches('v'))),
+        );
+        persist(session, "conda-forge", &name, || {
+            let output = process::output(session, "micromamba", &mut command)?;
+            let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+            match (output.status.success(), report.get("solver_problems")) {
+                (true, _) => Ok(()),
+                (false, Some(_)) => Err(Failure::Missing),
+                (false, None) => Err(Failure::NoConnection(last_words(&output))),
+            }
+        })
+    }
+}

@@ -1,0 +1,110 @@
+//! Decides what follows a failed request: another attempt, another source, or an error.
+//!
+//! The next source can be a build of 15 minutes, and the cache keeps that choice. So only a server that lacks the file or cannot be reached
+//! at all leads there. One that is overloaded or slow is asked again, and then the run stops.
+
+use std::time::Duration;
+
+use crate::{
+    error::{Error, Result},
+    hosts::Experience,
+    session::Session,
+};
+
+const ATTEMPTS: u32 = 5;
+/// A firewall that drops packets costs the whole timeout of each attempt.
+const CONNECTION_ATTEMPTS: u32 = 3;
+/// A user would rather run the command again than watch it wait longer.
+const LONGEST_PAUSE: Duration = Duration::from_mins(2);
+
+/// Why one attempt failed.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// The server does not have it.
+    Missing,
+    /// The server does not hand it out to this client.
+    Refused(String),
+    /// The server or the proxy wants other credentials.
+    Denied(String),
+    UnknownName,
+    NoConnection(String),
+    /// The server is overloaded, slow or broken. It may have said how long to wait.
+    Busy(String, Option<Duration>),
+    /// A transfer broke off after it had got a good deal further.
+    Interrupted,
+    /// The cause is on this machine.
+    Local(Error),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::Local(error)
+    }
+}
+
+/// Repeats an attempt to get `what` from `host` while that can help.
+pub(super) fn persist<T>(
+    session: &Session<'_>,
+    host: &str,
+    what: &str,
+    mut attempt: impl FnMut() -> Result<T, Failure>,
+) -> Result<T> {
+    let unreachable = |cause: &str| Error::Unavailable(format!("{host} is not reachable: {cause}"));
+    let give_up = |cause: String| {
+        let error = unreachable(&cause);
+        session.hosts.record(host, Experience::Unreachable(cause));
+        error
+    };
+    let mut failures = 0;
+    loop {
+        session.go_on()?;
+        if let Some(Experience::Unreachable(cause)) = session.hosts.experience(host) {
+            return Err(unreachable(&cause));
+        }
+        let result = attempt();
+        if !matches!(result, Err(Failure::UnknownName | Failure::NoConnection(_) | Failure::Local(_))) {
+            session.hosts.record(host, Experience::Answers);
+        }
+        // If a server has answered before, the network has only a hiccup.
+        let is_unknown = session.hosts.experience(host) != Some(Experience::Answers);
+        failures += 1;
+        let (cause, wish) = match result {
+            Ok(value) => return Ok(value),
+            Err(Failure::Local(error)) => return Err(error),
+            Err(Failure::Missing) => return Err(Error::Unavailable(format!("{host} does not have {what}"))),
+            Err(Failure::Refused(cause)) => {
+                return Err(Error::Unavailable(format!("{host} refuses {what}: {cause}")));
+            }
+            Err(Failure::Denied(cause)) => {
+                return Err(Error::Denied { what: what.to_owned(), host: host.to_owned(), cause });
+            }
+            Err(Failure::Interrupted) => {
+                failures = 0;
+                continue;
+            }
+            Err(Failure::UnknownName) if is_unknown => {
+                return Err(give_up("its name does not resolve".to_owned()));
+            }
+            Err(Failure::UnknownName) => ("its name no longer resolves".to_owned(), None),
+            Err(Failure::NoConnection(cause)) if is_unknown && failures >= CONNECTION_ATTEMPTS => {
+                return Err(give_up(cause));
+            }
+            Err(Failure::NoConnection(cause)) => (cause, None),
+            Err(Failure::Busy(cause, wish)) => (cause, wish),
+        };
+        let pause =
+            (session.settings.patience.first_pause * 2_u32.pow(failures - 1)).max(wish.unwrap_or_default());
+        let outage = |cause| Error::Outage { what: what.to_owned(), host: host.to_owned(), cause };
+        if pause > LONGEST_PAUSE {
+            return Err(outage(format!(
+                "{cause}, and it asks to wait for {} min",
+                pause.as_secs().div_ceil(60)
+            )));
+        }
+        if failures >= ATTEMPTS {
+            return Err(outage(format!("{ATTEMPTS} attempts failed, the last with: {cause}")));
+        }
+        session.reporter.step(&format!("{what} from {host}: {cause}; trying again in {} s", pause.as_secs()));
+        session.pause(pause)?;
+    }
+}

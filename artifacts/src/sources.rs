@@ -1,0 +1,118 @@
+//! Chooses the first source that has something.
+//!
+//! The cache remembers the source that succeeded, so that later runs need no network, and a release does not change with the network.
+
+use std::{fs, path::PathBuf};
+
+use crate::{
+    cache,
+    error::{Error, Result},
+    session::Session,
+    settings::Source,
+};
+
+/// One way to get something.
+pub(crate) struct Offer<'a> {
+    pub(crate) source: Source,
+    /// Fails with [`Error::Unavailable`] if the next source is to be asked. Any other error ends the search.
+    pub(crate) check: Box<dyn Fn() -> Result<()> + 'a>,
+    pub(crate) take: Box<dyn Fn() -> Result<PathBuf> + 'a>,
+}
+
+impl<'a> Offer<'a> {
+    pub(crate) fn new(
+        source: Source,
+        check: impl Fn() -> Result<()> + 'a,
+        take: impl Fn() -> Result<PathBuf> + 'a,
+    ) -> Self {
+        Self { source, check: Box::new(check), take: Box::new(take) }
+    }
+
+    /// Returns the offer of a build that needs Go.
+    pub(crate) fn build(session: &'a Session<'a>, take: impl Fn() -> Result<PathBuf> + 'a) -> Self {
+        let lack = || Error::Unavailable("Go is not installed (https://go.dev/dl/)".to_owned());
+        Self::new(
+            Source::Build,
+            move || session.settings.has_program("go").then_some(()).ok_or_else(lack),
+            take,
+        )
+    }
+}
+
+/// Returns the folder from the first offer that works, and tells the user which that is.
+pub(crate) fn provide(
+    session: &Session<'_>,
+    name: &str,
+    version: &str,
+    offers: &[Offer<'_>],
+) -> Result<PathBuf> {
+    let record = record(session, name, version);
+    choose(session, name, version, offers, |source, reasons| {
+        let (reasons, record) = (reasons.join("; "), record.display());
+        let way = match source {
+            Source::Official => "downloading the official release".to_owned(),
+            Source::CondaForge => {
+                format!("from conda-forge ({reasons}). To choose again later, delete {record}")
+            }
+            Source::Build => {
+                format!("building from source ({reasons}). To choose again later, delete {record}")
+            }
+        };
+        session.reporter.step(&format!("{name} {version}: {way}"));
+    })
+}
+
+/// Does the same without a word, for files that are small and the same from all sources.
+pub(crate) fn provide_quietly(
+    session: &Session<'_>,
+    name: &str,
+    version: &str,
+    offers: &[Offer<'_>],
+) -> Result<PathBuf> {
+    choose(session, name, version, offers, |_, _| {})
+}
+
+fn choose(
+    session: &Session<'_>,
+    name: &str,
+    version: &str,
+    offers: &[Offer<'_>],
+    announce: impl Fn(Source, &[String]),
+) -> Result<PathBuf> {
+    let is_allowed = |offer: &Offer<'_>| session.settings.sources.contains(&offer.source);
+    let record = record(session, name, version);
+    let recorded = fs::read_to_string(&record).unwrap_or_default();
+    if let Some(offer) =
+        offers.iter().find(|offer| is_allowed(offer) && offer.source.name() == recorded.trim())
+    {
+        match (offer.take)() {
+            // The entry is gone, and so is its source.
+            Err(Error::Unavailable(_)) => {}
+            result => return result,
+        }
+    }
+    cache::open(&session.settings.cache)?;
+    let mut reasons = Vec::new();
+    for offer in offers {
+        if !is_allowed(offer) {
+            reasons.push(format!("SEEDBED_SOURCES lacks '{}'", offer.source.name()));
+            continue;
+        }
+        match (offer.check)() {
+            Err(Error::Unavailable(reason)) => reasons.push(reason),
+            checked => {
+                checked?;
+                announce(offer.source, &reasons);
+                let folder = (offer.take)()?;
+                fs::write(&record, format!("{}\n", offer.source.name()))
+                    .map_err(Error::file("write", &record))?;
+                return Ok(folder);
+            }
+        }
+    }
+    Err(Error::NoSource { what: format!("{name} {version}"), reasons })
+}
+
+fn record(session: &Session<'_>, name: &str, version: &str) -> PathBuf {
+    session.settings.cache.join("sources").join(format!("{name}-{version}"))
+}
