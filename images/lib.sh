@@ -19,8 +19,15 @@ cache_marker=.seedbed-cache
 # When the outermost script started, in seconds since the epoch. Progress lines show the time since then.
 export SEEDBED_STARTED=${SEEDBED_STARTED:-$EPOCHSECONDS}
 
+# record FIELD...: tells kubectl-seedbed, which asks for that with SEEDBED_PROGRESS=records, what artifacts/src/process.rs reads. Fails if
+# the script runs on its own.
+record() {
+  local IFS=$'\x1f'
+  [ "${SEEDBED_PROGRESS:-}" = records ] && printf '\x1e%s\n' "$*" >&2
+}
+
 # progress TEXT: prints a line with the elapsed time on stderr.
-progress() { printf '%5d s  %s\n' $((EPOCHSECONDS - SEEDBED_STARTED)) "$*" >&2; }
+progress() { record step "$*" || printf '%5d s  %s\n' $((EPOCHSECONDS - SEEDBED_STARTED)) "$*" >&2; }
 
 # fail TEXT: prints the message with the name of the script and exits.
 fail() {
@@ -39,24 +46,25 @@ usual_time() {
   case $1 in
     go-kubernetes-* | conformance-v*) printf '5 to 15 min' ;;
     go-coredns-* | go-containerd-* | guest-base-*) printf '1 to 4 min' ;;
-    download-* | pack) printf 'a minute at 10 MB/s' ;;
     addon-* | flannel) printf '2 to 10 min' ;;
     *) printf 'less than 2 min' ;;
   esac
 }
 
-# start_reporting WHAT USUAL_TIME COMMAND...: reports the progress until stop_reporting. COMMAND prints the state of the build. With
-# SEEDBED_PROGRESS=live, the command line shows these lines in place of each other. Otherwise there is one each minute.
+# start_reporting WHAT USUAL_TIME COMMAND...: reports the progress until stop_reporting. COMMAND prints the state of the build. A script
+# that runs on its own prints a line each minute.
 start_reporting() {
   local what=$1 usual=$2 began=$EPOCHSECONDS parent=$BASHPID interval=60 silence state
   shift 2
-  if [ "${SEEDBED_PROGRESS:-}" = live ]; then interval=2; fi
+  if [ "${SEEDBED_PROGRESS:-}" = records ]; then interval=2; fi
+  reported=$what
   (
     # Reading from a pipe that nobody writes to needs no `sleep` process, which would outlive this shell.
     exec {silence}<> <(:)
     until read -r -t "$interval" -u "$silence" || ! kill -0 "$parent" 2>/dev/null; do
       state=$("$@" 2>/dev/null) || state=''
-      progress "… $what: $((EPOCHSECONDS - began)) s${state:+, $state}; usually $usual"
+      state="$((EPOCHSECONDS - began)) s${state:+, $state}; usually $usual"
+      record state "$what" "$state" || progress "… $what: $state"
     done
   ) &
   reporter=$!
@@ -65,6 +73,7 @@ start_reporting() {
 stop_reporting() {
   kill "$reporter" 2>/dev/null || true
   wait "$reporter" 2>/dev/null || true
+  record end "$reported" || true
 }
 
 # disk_hint FOLDER: prints a hint if the disk of FOLDER is almost full.
@@ -93,6 +102,14 @@ require_commands() {
       *) fail "the command $command is not on the PATH: \`kubectl seedbed doctor\` or hack/install names its package" ;;
     esac
   done
+}
+
+# provide WHAT [ARGUMENT...]: gets a release, programs, images or a chart, and prints the folder; `provide --help` lists them. For scripts
+# that people start, because kubectl-seedbed passes its folders to the scripts that it runs. SEEDBED_PLUGIN names one that is built already.
+provide() {
+  local plugin=${SEEDBED_PLUGIN:-} build=$images_dir/../hack/build
+  if [ -z "$plugin" ] && [ -x "$build" ]; then plugin=$("$build" kubectl-seedbed); fi
+  "${plugin:-kubectl-seedbed}" provide "$@"
 }
 
 # require_version VERSION: fails unless the version has a format like v1.35.4.
@@ -138,6 +155,10 @@ bootstrap_debian() {
       cp --dereference --remove-destination /etc/resolv.conf /etc/hosts "$0/tools/etc/"
       PATH=/usr/sbin:/usr/bin exec "$(command -v chroot)" "$0/tools" mmdebstrap "$@"' "$scratch")
   fi
+  # This machine's keyring can be older than the suite. mmdebstrap would name it in the list of sources, in place of these keys.
+  install -m 644 "$images_dir/debian-keys.gpg" "$scratch/"
+  # shellcheck disable=SC2016 # for mmdebstrap's shell
+  set -- --keyring="$scratch/debian-keys.gpg" --setup-hook='sed -i "s/ \[signed-by=[^]]*\]//" "$1/etc/apt/sources.list"' "$@"
   # INITRD=No skips the distribution's initrd, because images/guest-image builds one.
   as_root env TMPDIR="$scratch" INITRD=No "${bootstrap[@]}" --quiet --mode=root --format=directory --aptopt='APT::Install-Recommends "false"' \
     "$@" "$suite" "$root" >"$scratch/log" 2>&1 </dev/null ||
@@ -211,21 +232,6 @@ cached() {
     build_entry "${entry##*/}" "${@:3}" >&2
   fi
   printf '%s\n' "$entry"
-}
-
-# build_ahead COMMAND...: starts a build in the background that a later step needs. That step finds the result in the cache or waits for it.
-# If the build fails, that step repeats it and shows the error. COMMAND must not need root, because sudo cannot ask for a password in the
-# background.
-build_ahead() {
-  # With a process group of its own, the compilers end together with this script.
-  set -m
-  SEEDBED_AHEAD=1 "$@" </dev/null >/dev/null 2>&1 &
-  set +m
-  trap stop_ahead EXIT
-}
-stop_ahead() {
-  local group
-  for group in $(jobs -p); do kill -- "-$group" 2>/dev/null || true; done
 }
 
 # end_build: cleans up after a build. If the build failed, prints what to do.

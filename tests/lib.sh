@@ -9,6 +9,7 @@ passed=0 instances=()
 # Tests of slow machines multiply their time limits by this.
 patience=1
 
+export SEEDBED_PLUGIN=$programs/kubectl-seedbed
 PATH=$programs:$("$images_dir/release" "$(pinned KUBERNETES)")/bin:$PATH
 export SEEDBED_STATE=/var/tmp/seedbed SEEDBED_MACHINES=container SEEDBED_HOSTS_FILE='' NO_PROXY='*' no_proxy='*'
 export KUBECACHEDIR=$work/kubectl-cache

@@ -1,6 +1,7 @@
 //! Defines commands and flags.
 
 mod clusters;
+mod provide;
 mod snapshots;
 mod team;
 
@@ -14,6 +15,7 @@ pub(crate) use self::clusters::{
     ClusterArgs, ClusterCommand, CreateArgs, LogsArgs, NodeCommand, OutputArgs, PowerCommand, UpgradeArgs,
     UpgradeCommand,
 };
+pub(crate) use self::provide::Artifact;
 pub(crate) use self::snapshots::{CloneArgs, SnapshotCommand, WaitArgs};
 pub(crate) use self::team::{GitOpsCommand, HostCommand, ListFormat, ReleaseCommand, SetupArgs};
 
@@ -184,6 +186,9 @@ pub(crate) enum Command {
         #[arg(long)]
         file: Option<PathBuf>,
     },
+    /// Get a release, programs, images or a chart, and print their folder in the cache. The scripts of a checkout use it.
+    #[command(hide = true, subcommand)]
+    Provide(Artifact),
     /// Run the instance's supervisor. `up` starts it.
     #[command(hide = true)]
     Supervise,

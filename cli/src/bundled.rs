@@ -1,4 +1,4 @@
-//! The files that come with the program: CRDs, samples, charts, and the scripts that install packages and make images.
+//! The files that come with the program: CRDs, samples, charts, and the scripts that make images.
 
 use std::{
     fs::{self, Permissions},
@@ -20,11 +20,6 @@ static DIRS: [(&str, Dir); 4] = [
     ("images", include_dir!("$CARGO_MANIFEST_DIR/../images")),
 ];
 
-const FILES: [(&str, &[u8]); 2] = [
-    ("hack/install", include_bytes!("../../hack/install")),
-    ("hack/install-debian.sh", include_bytes!("../../hack/install-debian.sh")),
-];
-
 /// The path of the sample cluster among these files.
 pub(crate) const SAMPLE_PATH: &str = "config/samples/devcluster.yaml";
 pub(crate) const SAMPLE: &str = include_str!("../../config/samples/devcluster.yaml");
@@ -40,8 +35,7 @@ pub(crate) fn files_below(dir: &str) -> impl Iterator<Item = (PathBuf, &'static 
 
 /// Returns the Kubernetes version that `up` provides by default.
 pub(crate) fn default_version() -> &'static str {
-    let mut lines = include_str!("../../images/versions.env").lines();
-    lines.find_map(|line| line.strip_prefix("KUBERNETES=")).unwrap_or_default()
+    seedbed_artifacts::pinned("KUBERNETES").unwrap_or_default()
 }
 
 /// Writes the files to a directory that exists as long as the result.
@@ -78,7 +72,7 @@ pub(crate) fn extract(root: &Path) -> Result<(), Error> {
 }
 
 fn files() -> Vec<(PathBuf, &'static [u8])> {
-    let mut files = FILES.map(|(path, content)| (PathBuf::from(path), content)).to_vec();
+    let mut files = Vec::new();
     for (prefix, dir) in &DIRS {
         let mut entries: Vec<_> = dir.entries().iter().collect();
         while let Some(entry) = entries.pop() {

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 use seedbed_seed::{Outcome, ProgressReporter};
 
 use crate::{error::Error, output::Format};
@@ -23,17 +23,21 @@ pub(crate) struct Console {
     verbose: bool,
     /// Whether standard output is reserved for a result.
     uses_standard_error: bool,
+    /// The lines that change in place: one for each running task, and the last one.
+    live_lines: MultiProgress,
     last_line: ProgressBar,
 }
 
 impl Console {
     pub(crate) fn new(verbose: bool) -> Self {
         let inherited = env::var(START_TIME_VARIABLE).ok().and_then(|text| text.parse().ok());
+        let live_lines = MultiProgress::with_draw_target(ProgressDrawTarget::hidden());
         Self {
             started: inherited.unwrap_or_else(now),
             verbose,
             uses_standard_error: false,
-            last_line: ProgressBar::hidden(),
+            last_line: live_lines.add(ProgressBar::hidden()),
+            live_lines,
         }
     }
 
@@ -56,18 +60,23 @@ impl Console {
         };
         if !self.verbose && !self.uses_standard_error {
             self.last_line.set_style(style.with_key("since", since));
-            self.last_line.set_draw_target(ProgressDrawTarget::stdout());
+            self.live_lines.set_draw_target(ProgressDrawTarget::stdout());
             self.last_line.enable_steady_tick(Duration::from_millis(200));
         }
     }
 
-    pub(crate) fn is_live(&self) -> bool {
-        !self.last_line.is_hidden()
+    /// Returns a new line above the last one that changes in place, if the output is a terminal.
+    pub(crate) fn add_live_line(&self) -> Option<ProgressBar> {
+        (!self.live_lines.is_hidden())
+            .then(|| self.live_lines.insert_before(&self.last_line, ProgressBar::hidden()))
     }
 
-    /// Removes the last line.
+    /// Removes the lines that change in place.
     pub(crate) fn close(&self) {
         self.last_line.finish_and_clear();
+        // A download in the background can still have a line.
+        let _ = self.live_lines.clear();
+        self.live_lines.set_draw_target(ProgressDrawTarget::hidden());
     }
 
     /// Shows something that is not worth a line of its own.

@@ -7,6 +7,10 @@ use std::{io, path::PathBuf};
 pub(crate) enum Error {
     #[error(transparent)]
     Seed(#[from] seedbed_seed::Error),
+    #[error(transparent)]
+    Artifact(#[from] seedbed_artifacts::Error),
+    #[error(transparent)]
+    Packages(#[from] seedbed_packages::Error),
     #[error("failed to {purpose}: {cause}")]
     Api { purpose: String, cause: String },
     #[error("failed to run {program}: {source}")]

@@ -19,7 +19,8 @@ use crate::error::Error;
 /// user's home directory.
 const USER_PATH_VARIABLE: &str = "SEEDBED_USER_PATH";
 /// Environment variables that sudo passes on, besides those that start with `SEEDBED_`.
-const PRESERVED_VARIABLES: [&str; 26] = [
+const PRESERVED_VARIABLES: [&str; 28] = [
+    "ALL_PROXY",
     "CARGO_HOME",
     "CARGO_TARGET_DIR",
     "CURL_CA_BUNDLE",
@@ -43,6 +44,7 @@ const PRESERVED_VARIABLES: [&str; 26] = [
     "SSL_CERT_FILE",
     "XDG_CACHE_HOME",
     "XDG_RUNTIME_DIR",
+    "all_proxy",
     "http_proxy",
     "https_proxy",
     "no_proxy",
@@ -97,7 +99,7 @@ mod tests {
 
     #[test]
     fn sudo_keeps_proxy_variables() {
-        for name in ["http_proxy", "https_proxy", "no_proxy"] {
+        for name in ["all_proxy", "http_proxy", "https_proxy", "no_proxy"] {
             assert!(PRESERVED_VARIABLES.contains(&name), "{name}");
             assert!(PRESERVED_VARIABLES.contains(&name.to_uppercase().as_str()), "{name} in capitals");
         }

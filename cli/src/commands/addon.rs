@@ -5,20 +5,20 @@ use kube::{
     Api, Client, ResourceExt as _,
     api::{DeleteParams, ListParams},
 };
+use seedbed_artifacts::{Addon, addon_images};
 use seedbed_crds::DevCluster;
 use seedbed_seed::{Instance, Outcome};
 
-use crate::{bundled, console::Console, error::Error, objects::Key, script, seed_cluster::SeedCluster};
-
-pub(super) const NETWORK_POLICIES: &str = "kube-network-policies";
+use crate::{console::Console, error::Error, objects::Key, provider::Provider, seed_cluster::SeedCluster};
 
 /// Downloads or builds the images of these add-ons, and loads them.
 pub(super) async fn load(instance: &Instance, names: &[String], console: &Console) -> Result<(), Error> {
+    let addons = names.iter().map(|name| name.parse()).collect::<Result<Vec<Addon>, _>>()?;
     let (settings, seed) = (instance.existing_settings()?, SeedCluster::of_instance(instance)?);
-    let files = bundled::extract_temporarily()?;
+    let provider = Provider::new(console)?;
     console.go_live();
-    for name in names {
-        let dir = script::run_recipe(files.path(), "addon-images", &[name], console)?;
+    for (name, addon) in names.iter().zip(addons) {
+        let dir = provider.get(|session| addon_images(session, addon))?;
         let loaded = instance.load_archives(&settings, &dir.join("images"))?;
         console.print_outcome("loaded", &Outcome::new(!loaded.is_empty(), format!("the images of {name}")));
         retry_pulls(&seed, &loaded, console).await?;

@@ -4,26 +4,24 @@
 
 use std::path::Path;
 
+use seedbed_packages::Needs;
 use seedbed_seed::{MachineType, remote::HostSetup};
 
-use crate::{args::SetupArgs, bundled, console::Console, error::Error, objects, script};
+use crate::{args::SetupArgs, console::Console, error::Error, objects, provider};
 
 pub(super) fn setup(args: &SetupArgs, console: &Console) -> Result<(), Error> {
     let mut messages = console.on_standard_error();
-    let machines = match args.machines {
-        MachineType::Kvm if !Path::new("/dev/kvm").exists() => {
-            return Err(Error::unexpected(
-                "KVM",
-                "no /dev/kvm",
-                "one: enable virtualization in the firmware, or choose other --machines",
-            ));
-        }
-        MachineType::Kvm => "kvm",
-        MachineType::Container => "container",
-        MachineType::Emulated => "emulated",
-    };
-    let files = bundled::extract_temporarily()?;
-    script::install(files.path(), &["--machines", machines, "--no-build", "--no-images"], &messages)?;
+    if args.machines == MachineType::Kvm && !Path::new("/dev/kvm").exists() {
+        return Err(Error::unexpected(
+            "KVM",
+            "no /dev/kvm",
+            "one: enable virtualization in the firmware, or choose other --machines",
+        ));
+    }
+    provider::install(
+        Needs { machines: provider::machines(Some(args.machines)), ..Needs::default() },
+        &messages,
+    )?;
     let absolute = |path: &Path| std::path::absolute(path).map_err(Error::file("find", path));
     let setup = HostSetup {
         name: args.name.clone(),

@@ -13,6 +13,7 @@ mod gitops;
 mod host;
 mod image;
 mod node;
+mod provide;
 mod publish_names;
 mod publish_ports;
 mod release;
@@ -77,6 +78,7 @@ pub(crate) async fn run(cli: &Cli, console: &Console) -> Result<ExitCode, Error>
         Command::Trust(args) => trust::trust(&instance, args, console).await?,
         Command::Completion { shell } => completion::print_script(*shell),
         Command::Complete { words } => completion::print_candidates(target, words, console).await,
+        Command::Provide(artifact) => provide::provide(artifact, console)?,
         Command::Supervise => seedbed_seed::supervise(&instance)?,
         Command::ServeRegistry => serve_registry::serve_registry(&instance).await?,
         Command::PublishPorts => publish_ports::publish_ports(&instance, console).await?,

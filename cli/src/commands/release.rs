@@ -15,6 +15,8 @@ use axum::{
     routing::get,
 };
 use http::{StatusCode, header};
+use seedbed_artifacts::{self as artifacts, Addon};
+use seedbed_packages::{Machines, Needs};
 use seedbed_seed::{installed_registry, remote::ReleaseStore};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -30,7 +32,7 @@ use crate::{
     console::Console,
     error::Error,
     objects,
-    script::{self, run_recipe},
+    provider::{self, Provider},
 };
 
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -72,28 +74,28 @@ fn build(
     if versions.is_empty() && pack.is_none() {
         versions.push(bundled::default_version());
     }
-    let files = bundled::extract_temporarily()?;
-    let mut options = vec!["--machines", "none", "--registry", "--no-build"];
-    options.extend(versions.is_empty().then_some("--no-images"));
-    script::install(files.path(), &options, console)?;
+    let addons = addons.iter().map(|name| name.parse()).collect::<Result<Vec<Addon>, _>>()?;
+    let needs =
+        Needs { machines: Machines::None, registry: true, images: !versions.is_empty(), ..Needs::default() };
+    provider::install(needs, console)?;
     console.go_live();
-    let recipe = |name: &str, argument: &str| run_recipe(files.path(), name, &[argument], console);
+    let provider = Provider::new(console)?;
     let add = |dir: &Path| {
         console.print_step("release", &format!("{} is in {}", store.add_release(dir)?, store.dir.display()));
         Ok::<_, Error>(())
     };
     for version in &versions {
-        add(&recipe("release", version)?)?;
+        add(&provider.get(|session| artifacts::release(session, version, &[]))?)?;
     }
     if let Some(pack) = pack {
-        let dir = recipe("unpack", pack)?;
-        add(&dir.join("release"))?;
-        store.add_images(&dir.join("addons"))?;
+        let pack = provider.get(|session| artifacts::unpack(session, pack))?;
+        add(&pack.release)?;
+        store.add_images(&pack.addons)?;
     } else if let Some(version) = versions.first() {
-        store.add_images(&recipe("addons", version)?.join("images"))?;
+        store.add_images(&provider.get(|session| artifacts::addons(session, version))?.join("images"))?;
     }
-    for name in addons {
-        store.add_images(&recipe("addon-images", name)?.join("images"))?;
+    for addon in addons {
+        store.add_images(&provider.get(|session| artifacts::addon_images(session, addon))?.join("images"))?;
     }
     console.print_step("addons", &format!("{} images are in {}", store.images()?.len(), store.dir.display()));
     Ok(())
@@ -126,9 +128,7 @@ async fn serve(store: ReleaseStore, address: SocketAddr, console: &Console) -> R
     let mut terminate = signal(SignalKind::terminate()).map_err(failed())?;
     let program = match installed_registry() {
         Some(program) => program,
-        None => {
-            run_recipe(bundled::extract_temporarily()?.path(), "registry", &[], console)?.join("bin/registry")
-        }
+        None => Provider::new(console)?.get(artifacts::registry)?,
     };
     let data = TempDir::with_prefix("seedbed-registry-")
         .map_err(Error::file("create a directory in", std::env::temp_dir()))?;

@@ -13,29 +13,25 @@ use crate::{
     bundled,
     console::{Console, START_TIME_VARIABLE},
     error::Error,
-    releases::{Wanted, choose},
-    script::{self, Script},
+    provider::{self, Provider},
+    releases::{Wanted, choose, warn_if_untested},
     seed_cluster::SeedCluster,
 };
 
 /// Gets a release and adds it to the instance. Needs root.
 pub(super) fn add(instance: &Instance, wanted: Wanted, console: &Console) -> Result<(), Error> {
     instance.existing_settings()?;
-    let mut options = doctor::before_up(instance, &HostArgs { libvirt: None, machines: None }, console)?;
-    options.push("--no-build");
+    warn_if_untested(wanted, console);
+    let needs = doctor::before_up(instance, &HostArgs { libvirt: None, machines: None }, console)?;
     console.go_live();
-    let files = bundled::extract_temporarily()?;
-    script::install(files.path(), &options, console)?;
-    let version = if let Some(version) = wanted.exact() {
-        version.to_string()
-    } else {
-        let mut command = Command::new(files.path().join("images/latest-patch"));
-        Script::start("images/latest-patch", command.arg(wanted.to_string()), console)?
-            .finish()?
-            .trim()
-            .to_owned()
-    };
-    let release = script::run_recipe(files.path(), "release", &[&version], console)?;
+    provider::install(needs, console)?;
+    let release = Provider::new(console)?.get(|session| {
+        let version = match wanted.exact() {
+            Some(version) => version.to_string(),
+            None => seedbed_artifacts::latest_patch(session, &wanted.to_string())?,
+        };
+        seedbed_artifacts::release(session, &version, &[])
+    })?;
     console.print_outcome("release", &instance.add_release(&release, &mut console.clone())?);
     Ok(())
 }

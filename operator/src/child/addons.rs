@@ -26,7 +26,7 @@ use crate::kube_ext::list::for_each;
 
 const NAMESPACE: &str = "kube-system";
 
-/// The image with Helm and the charts that Seedbed provides. `images/addons` builds it.
+/// The image with Helm and the charts that Seedbed provides. `images/addon-installer` builds it.
 ///
 /// It runs as the cluster's administrator, so only the nodes' mirrors may serve it. No name below `invalid` resolves (RFC 6761).
 const IMAGE: &str = "registry.seedbed.invalid/seedbed/addons:v1";
@@ -34,7 +34,7 @@ const IMAGE: &str = "registry.seedbed.invalid/seedbed/addons:v1";
 /// How long a Job may take. Each of its five attempts waits ten minutes for pods, but nothing else ends a Job whose pod never starts.
 const DEADLINE_SECONDS: u32 = 3600;
 
-/// The add-ons whose images `images/addon-images` provides.
+/// The add-ons whose images `kubectl seedbed addon load` provides.
 const WITH_IMAGES: [&str; 6] =
     ["flannel", "kube-network-policies", "local-path-provisioner", "metallb", "metrics-server", "traefik"];
 
@@ -251,7 +251,9 @@ mod tests {
         let image = job["spec"]["template"]["spec"]["containers"][0]["image"].as_str().unwrap();
         let (registry, _) = image.split_once('/').unwrap();
         assert_eq!(registry.rsplit('.').next(), Some("invalid"));
-        assert!(include_str!("../../../images/addons").contains(&format!("\nregistry={registry}\n")));
+        assert!(
+            include_str!("../../../images/addon-installer").contains(&format!("\nregistry={registry}\n"))
+        );
     }
 
     #[test]
@@ -269,7 +271,7 @@ mod tests {
         assert_eq!(found("web:dev", "ErrImagePull"), None);
         for addon in WITH_IMAGES {
             assert!(
-                include_str!("../../../images/addon-images").contains(&format!("\n  {addon})\n")),
+                include_str!("../../../artifacts/src/catalog/addons.rs").contains(&format!("\"{addon}\",")),
                 "{addon}"
             );
         }

@@ -35,7 +35,7 @@ const RECORD: &str = "gitops.json";
 pub struct GitOps {
     /// The URL of the repository. That of a directory starts with `file://`.
     pub repository: String,
-    /// The directory that `images/argocd` prints.
+    /// The directory with `bin/{argocd,helm,kustomize}` and `crds`.
     pub programs: PathBuf,
     /// The file with Seedbed's health check.
     pub health_check: PathBuf,

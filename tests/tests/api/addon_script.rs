@@ -174,7 +174,7 @@ async fn missing_chart_names_its_remedy(ctx: TestContext) {
           if output=$(CHARTS="$TEST_CHARTS" addon install $name chartless 2>&1); then exit 1; fi
           echo "$output"
           [ "$(echo "$output" | wc -l)" = 1 ]
-          echo "$output" | grep -q "kubectl seedbed addon load $name"
+          echo "$output" | grep -q "chart of $name .*kubectl seedbed up"
         done"#;
     run(&ctx, script, &[]);
 }

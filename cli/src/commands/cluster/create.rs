@@ -250,7 +250,7 @@ async fn load_images(seed: &SeedCluster, cluster: &DevCluster, console: &Console
         .addons
         .iter()
         .map(|addon| addon.name.as_str())
-        .find(|name| *name == addon::NETWORK_POLICIES);
+        .find(|name| *name == seedbed_artifacts::Addon::NetworkPolicies.name());
     let flannel = (cluster.spec.cni.type_ == CniType::Flannel).then_some("flannel");
     let names: Vec<String> = flannel.into_iter().chain(policies).map(str::to_owned).collect();
     if !names.is_empty()

@@ -3,21 +3,22 @@
 mod facts;
 mod findings;
 
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
-use seedbed_seed::{Instance, LibvirtMode, MachineType};
+use seedbed_packages::{Finding as Programs, Machines, Needs};
+use seedbed_seed::{Instance, LibvirtMode};
 
 use self::{
     facts::Facts,
     findings::{Finding, Level},
 };
-use crate::{args::HostArgs, bundled, console::Console, error::Error};
+use crate::{args::HostArgs, console::Console, error::Error, provider};
 
 /// Prints all findings. The exit code is 1 if `up` would fail.
 pub(super) fn doctor(instance: &Instance, args: &HostArgs, console: &Console) -> Result<ExitCode, Error> {
     check_architecture(std::env::consts::ARCH)?;
     let facts = Facts::read(instance, args)?;
-    let findings: Vec<Finding> = [programs(&facts)?].into_iter().chain(findings::all(&facts)).collect();
+    let findings: Vec<Finding> = [programs(&facts)].into_iter().chain(findings::all(&facts)).collect();
     for finding in &findings {
         let text = format!("{:<8} {:<10} {}", finding.level.as_str(), finding.topic, finding.text);
         console.print(&text.replace('\n', &format!("\n{:20}", "")));
@@ -29,12 +30,8 @@ pub(super) fn doctor(instance: &Instance, args: &HostArgs, console: &Console) ->
     })
 }
 
-/// Prints the warnings, and fails on an error. Returns the options of `hack/install` for this instance.
-pub(super) fn before_up(
-    instance: &Instance,
-    args: &HostArgs,
-    console: &Console,
-) -> Result<Vec<&'static str>, Error> {
+/// Prints the warnings, and fails on an error. Returns what this instance needs to build a release and run it.
+pub(super) fn before_up(instance: &Instance, args: &HostArgs, console: &Console) -> Result<Needs, Error> {
     let facts = Facts::read(instance, args)?;
     for Finding { level, topic, text } in findings::all(&facts) {
         match level {
@@ -43,38 +40,27 @@ pub(super) fn before_up(
             Level::Note | Level::Ok => {}
         }
     }
-    Ok(install_options(&facts))
+    Ok(needs(&facts))
 }
 
 pub(super) fn check_architecture(architecture: &'static str) -> Result<(), Error> {
     if architecture == "x86_64" { Ok(()) } else { Err(Error::Architecture(architecture)) }
 }
 
-fn install_options(facts: &Facts) -> Vec<&'static str> {
-    let machines = match (facts.mode, facts.machines) {
-        (LibvirtMode::None, _) => "none",
-        (_, Some(MachineType::Kvm)) => "kvm",
-        (_, Some(MachineType::Container)) => "container",
-        (_, Some(MachineType::Emulated)) => "emulated",
-        (_, None) => "any",
-    };
-    vec!["--machines", machines]
+fn needs(facts: &Facts) -> Needs {
+    let machines =
+        if facts.mode == LibvirtMode::None { Machines::None } else { provider::machines(facts.machines) };
+    Needs { machines, images: true, ..Needs::default() }
 }
 
-fn programs(facts: &Facts) -> Result<Finding, Error> {
-    let files = bundled::extract_temporarily()?;
-    let mut install = Command::new(files.path().join("hack/install"));
-    let output = install.args(["--check", "--no-build"]).args(install_options(facts)).output();
-    let output = output.map_err(Error::run("hack/install"))?;
-    let text =
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim().replace("install: ", "");
-    let level = match output.status.code() {
-        Some(0) => Level::Ok,
+fn programs(facts: &Facts) -> Finding {
+    let (level, text) = match seedbed_packages::check(&needs(facts)) {
+        Ok(Programs::Complete) => (Level::Ok, "everything is there".to_owned()),
         // `up` installs them.
-        Some(3) => Level::Note,
-        _ => Level::Error,
+        Ok(Programs::Installable(text)) => (Level::Note, text),
+        Err(error) => (Level::Error, error.to_string()),
     };
-    Ok(Finding { level, topic: "programs", text })
+    Finding { level, topic: "programs", text }
 }
 
 #[cfg(test)]

@@ -5,7 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use seedbed_crds::KubernetesRelease;
+use seedbed_artifacts::{self as artifacts, Session};
+use seedbed_packages::Needs;
 use seedbed_seed::{Instance, LibvirtMode, installed_registry};
 
 use crate::{
@@ -13,8 +14,9 @@ use crate::{
     bundled,
     console::Console,
     error::Error,
-    privileges::{as_invoking_user, find_on_path},
-    script::{self, Script, run_recipe},
+    privileges::find_on_path,
+    provider::{self, Provider},
+    releases::{Wanted, warn_if_untested},
 };
 
 /// Where the images of the sample's add-ons come from.
@@ -24,8 +26,8 @@ pub(super) enum AddonImages {
     None,
     /// A directory of archives.
     Packed(PathBuf),
-    /// `images/addons` provides them.
-    Recipe,
+    /// They are downloaded or built.
+    FromSources,
 }
 
 pub(super) struct Inputs {
@@ -47,15 +49,14 @@ pub(super) struct Inputs {
 pub(super) struct Request<'a> {
     pub(super) instance: &'a Instance,
     pub(super) args: &'a UpArgs,
-    /// The directory of the files that come with the program.
-    pub(super) files: &'a Path,
+    pub(super) provider: &'a Provider,
     /// The path of this program.
     pub(super) plugin: &'a Path,
     pub(super) console: &'a Console,
 }
 
 impl Request<'_> {
-    pub(super) fn gather(&self, install_options: &[&str]) -> Result<Inputs, Error> {
+    pub(super) fn gather(&self, needs: Needs) -> Result<Inputs, Error> {
         let Self { args, console, .. } = self;
         let mode =
             self.instance.settings()?.map(|settings| settings.mode).or(args.host.libvirt).unwrap_or_default();
@@ -68,63 +69,71 @@ impl Request<'_> {
         if versions.is_empty() && pack.is_none() && kept.is_none() && !args.no_release {
             versions.push(bundled::default_version());
         }
-        self.install(install_options, !versions.is_empty())?;
-        // Getting a release leaves a core idle at times, so build the operator meanwhile.
-        let wants_own_operator = !args.no_operator && args.operator_binary.is_none();
-        let operator = wants_own_operator.then(|| self.program("seedbed-operator")).transpose()?;
+        for wanted in versions.iter().filter_map(|version| version.parse::<Wanted>().ok()) {
+            warn_if_untested(wanted, console);
+        }
+        provider::install(
+            Needs { build: self.checkout().is_some(), images: !versions.is_empty(), ..needs },
+            console,
+        )?;
+        let operator = match &args.operator_binary {
+            Some(path) => Some(Program::Installed(path.canonicalize().map_err(Error::file("read", path))?)),
+            None => (!args.no_operator).then(|| self.program("seedbed-operator")).transpose()?,
+        };
+        let simulator = (mode == LibvirtMode::None).then(|| self.program("seedbed-simulator")).transpose()?;
+        let own_programs = |session: &Session<'_>| {
+            let path = |program: Option<Program>| program.map(|program| program.path(session)).transpose();
+            Ok((path(operator)?, path(simulator)?))
+        };
+        let others = |session: &Session<'_>| self.releases(session, mode, pack, &versions, kept);
+        console.activity("images", "getting Kubernetes and the guest image");
+        // Getting a release leaves a core idle at times, so the operator is built meanwhile.
+        let ((operator, simulator), inputs) =
+            self.provider.get(|session| session.both(|| own_programs(session), || others(session)))?;
+        Ok(Inputs { operator, simulator, ..inputs })
+    }
 
-        let unpacked = pack.map(|pack| self.recipe("unpack", &[pack])).transpose()?;
-        let mut releases: Vec<PathBuf> = unpacked.iter().map(|dir| dir.join("release")).collect();
-        let packed = releases.first().map(|dir| version_of(dir)).transpose()?.or(kept.clone());
+    /// Gets all inputs except Seedbed's own programs. `kept` is the version of a packed release that the instance has already.
+    fn releases(
+        &self,
+        session: &Session<'_>,
+        mode: LibvirtMode,
+        pack: Option<&str>,
+        versions: &[&str],
+        kept: Option<String>,
+    ) -> Result<Inputs, artifacts::Error> {
+        let pack = pack.map(|pack| artifacts::unpack(session, pack)).transpose()?;
+        let mut releases: Vec<PathBuf> = pack.iter().map(|pack| pack.release.clone()).collect();
+        let packed = pack.as_ref().map(|pack| pack.version.clone()).or(kept);
         for version in versions.iter().filter(|version| Some(**version) != packed.as_deref()) {
-            let others = listed(&args.preloaded_releases).into_iter().filter(|other| other != version);
-            releases.push(self.recipe("release", &[*version].into_iter().chain(others).collect::<Vec<_>>())?);
+            let mut others = listed(&self.args.preloaded_releases);
+            others.retain(|other| other != version);
+            releases.push(artifacts::release(session, version, &others)?);
         }
         let bin_dir = match releases.first() {
             Some(release) => release.join("bin"),
-            None if kept.is_some() => self.instance.programs_dir(),
-            None => self.recipe("seed-tools", &[])?.join("bin"),
+            None if packed.is_some() => self.instance.programs_dir(),
+            None => artifacts::seed_tools(session, bundled::default_version())?.join("bin"),
         };
-        let addons = match unpacked {
+        let addons = match pack {
             // Without a release there are no clusters, and simulated ones pull no images.
-            _ if args.no_addons || releases.is_empty() || mode == LibvirtMode::None => AddonImages::None,
-            Some(dir) => AddonImages::Packed(dir.join("addons")),
-            None => AddonImages::Recipe,
+            _ if self.args.no_addons || releases.is_empty() || mode == LibvirtMode::None => AddonImages::None,
+            Some(pack) => AddonImages::Packed(pack.addons),
+            None => AddonImages::FromSources,
         };
         let needs_registry = mode != LibvirtMode::None && installed_registry().is_none();
-        let registry = needs_registry.then(|| self.recipe("registry", &[])).transpose()?;
-        console.activity("build", "waiting for the operator");
-        let operator = match (operator, &args.operator_binary) {
-            (Some(own), _) => Some(own.path()?),
-            (None, path) => path
-                .as_deref()
-                .map(|path| path.canonicalize().map_err(Error::file("read", path)))
-                .transpose()?,
-        };
+        let registry = needs_registry.then(|| artifacts::registry(session)).transpose()?;
+        self.console.activity("build", "waiting for the operator");
         Ok(Inputs {
             is_packed: packed.is_some(),
             version: packed.unwrap_or_else(|| versions.first().unwrap_or(&"").to_string()),
             releases,
             bin_dir,
             addons,
-            operator,
-            simulator: (mode == LibvirtMode::None)
-                .then(|| self.program("seedbed-simulator")?.path())
-                .transpose()?,
-            registry: registry.map(|dir| dir.join("bin/registry")),
+            operator: None,
+            simulator: None,
+            registry,
         })
-    }
-
-    fn recipe(&self, name: &str, arguments: &[&str]) -> Result<PathBuf, Error> {
-        self.console.activity("images", name);
-        run_recipe(self.files, name, arguments, self.console)
-    }
-
-    fn install(&self, options: &[&str], builds_images: bool) -> Result<(), Error> {
-        let mut options = options.to_vec();
-        options.extend(self.checkout().is_none().then_some("--no-build"));
-        options.extend((!builds_images).then_some("--no-images"));
-        script::install(self.files, &options, self.console)
     }
 
     /// Returns the checkout that `make up` names, or that cargo has built this program in.
@@ -135,12 +144,10 @@ impl Request<'_> {
         env::var_os("SEEDBED_CHECKOUT").map(PathBuf::from).or_else(above)
     }
 
-    /// Starts to build one of Seedbed's programs in the checkout. Without one, finds the program that was installed with this one.
-    fn program(&self, name: &str) -> Result<Program, Error> {
+    /// Returns one of Seedbed's programs: that of the checkout, or else the one that was installed with this one.
+    fn program(&self, name: &'static str) -> Result<Program, Error> {
         if let Some(checkout) = self.checkout() {
-            let mut command = as_invoking_user(&checkout.join("hack/build"));
-            return Script::start(&format!("the build of {name}"), command.arg(name), self.console)
-                .map(Program::Built);
+            return Ok(Program::InCheckout(checkout, name));
         }
         let beside = Some(self.plugin.with_file_name(name)).filter(|path| path.is_file());
         beside.or_else(|| find_on_path(name)).map(Program::Installed).ok_or_else(|| {
@@ -154,14 +161,14 @@ impl Request<'_> {
 }
 
 enum Program {
-    Built(Script),
+    InCheckout(PathBuf, &'static str),
     Installed(PathBuf),
 }
 
 impl Program {
-    fn path(self) -> Result<PathBuf, Error> {
+    fn path(self, session: &Session<'_>) -> Result<PathBuf, artifacts::Error> {
         match self {
-            Self::Built(script) => script.finish_with_path(),
+            Self::InCheckout(checkout, name) => artifacts::build_in_checkout(session, &checkout, name),
             Self::Installed(path) => Ok(path),
         }
     }
@@ -175,13 +182,4 @@ pub(super) fn pack_record(instance: &Instance) -> PathBuf {
 /// An empty variable gives an empty entry.
 fn listed(versions: &[String]) -> Vec<&str> {
     versions.iter().map(String::as_str).filter(|version| !version.is_empty()).collect()
-}
-
-fn version_of(release: &Path) -> Result<String, Error> {
-    let file = release.join("kubernetesrelease.json");
-    let text = fs::read(&file).map_err(Error::file("read", &file))?;
-    let release: KubernetesRelease = serde_json::from_slice(&text).map_err(|error| {
-        Error::unexpected(file.display().to_string(), error.to_string(), "a KubernetesRelease")
-    })?;
-    Ok(release.spec.version)
 }

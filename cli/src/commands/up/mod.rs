@@ -1,5 +1,6 @@
 //! The command `up`: starts an instance and creates the sample cluster.
 
+mod addons;
 mod inputs;
 mod sample;
 mod services;
@@ -15,13 +16,14 @@ use seedbed_seed::{
 };
 
 use self::{
-    inputs::{AddonImages, Inputs, Request},
+    addons::Loader,
+    inputs::{Inputs, Request},
     sample::Sample,
     services::Services,
 };
-use super::{addon, contexts, doctor};
+use super::{contexts, doctor};
 use crate::{
-    args::UpArgs, bundled, console::Console, error::Error, privileges::find_on_path, script::run_recipe,
+    args::UpArgs, bundled, console::Console, error::Error, privileges::find_on_path, provider::Provider,
     seed_cluster::SeedCluster, user_kubeconfig, waiting::Waiter,
 };
 
@@ -32,16 +34,14 @@ pub(super) async fn up(
     console: &Console,
 ) -> Result<(), Error> {
     let services = Services::choose(instance, args)?;
-    let mut install_options = doctor::before_up(instance, &args.host, console)?;
-    install_options.extend(services.install_options());
+    let needs = services.needs(doctor::before_up(instance, &args.host, console)?);
     let kubeconfig = kubeconfig_for_contexts(instance, args, kubeconfig, console)?;
     console.go_live();
     let plugin = env::current_exe().map_err(Error::file("read", "/proc/self/exe"))?;
-    let files = bundled::extract_temporarily()?;
-    let inputs =
-        Request { instance, args, files: files.path(), plugin: &plugin, console }.gather(&install_options)?;
-    let local = start_instance(instance, args, &inputs, &services, plugin, files.path(), console)?;
-    drop(files);
+    let provider = Provider::new(console)?;
+    let inputs = Request { instance, args, provider: &provider, plugin: &plugin, console }.gather(needs)?;
+    let local = start_instance(instance, args, &inputs, &services, plugin, &provider, console)?;
+    drop(provider);
     let seed = SeedCluster::of_instance(instance)?;
     if kubeconfig.is_some() {
         contexts::link(instance, kubeconfig.as_deref())?;
@@ -53,11 +53,7 @@ pub(super) async fn up(
             .machines
             .as_ref()
             .is_some_and(|machines| sample::can_enforce_policies(machines.type_));
-    let loading = tokio::task::spawn_blocking({
-        let (local, images, version, console) =
-            (local.clone(), inputs.addons.clone(), inputs.version.clone(), console.clone());
-        move || load_addon_images(&local, &images, &version, has_policies, &console)
-    });
+    let loader = Loader::start(&local, &inputs, has_policies, console);
 
     let waiter = Waiter { seed: &seed, minutes: args.timeout, console };
     if services.repository.is_some() {
@@ -83,12 +79,9 @@ pub(super) async fn up(
     print_next_steps(&local, sample.cluster.is_some(), console);
 
     console.activity("addons", "getting their images; you can use the cluster meanwhile");
-    let loaded = loading.await.map_err(|error| Error::api("load the images of add-ons", &error))??;
-    addon::retry_pulls(&seed, &loaded, console).await?;
+    let has_all_images = loader.finish(&seed, console).await?;
     match sample.cluster {
-        Some(cluster) if sample.has_addons && !matches!(inputs.addons, AddonImages::None) => {
-            waiter.until_addons_run(&cluster).await
-        }
+        Some(cluster) if sample.has_addons && has_all_images => waiter.until_addons_run(&cluster).await,
         _ => Ok(()),
     }
 }
@@ -115,9 +108,10 @@ fn start_instance(
     inputs: &Inputs,
     services: &Services,
     plugin: PathBuf,
-    files: &Path,
+    provider: &Provider,
     console: &Console,
 ) -> Result<LocalCluster, Error> {
+    let files = provider.files();
     let hosts_file = match args.hosts_file.as_deref() {
         Some("") => None,
         Some(file) => Some(std::path::absolute(file).map_err(Error::file("find", file))?),
@@ -138,8 +132,8 @@ fn start_instance(
         registry: inputs.registry.clone(),
         hosts_file,
         start_at_boot: true,
-        gitops: services.gitops(files, console)?,
-        monitoring: services.monitoring(files, console),
+        gitops: services.gitops(provider, console)?,
+        monitoring: services.monitoring(provider, console),
     };
     console.activity("instance", "starting");
     let local = instance.up(&options, &mut Brief(console.clone()))?;
@@ -174,29 +168,6 @@ impl ProgressReporter for Brief {
             }
             Outcome::Changed(text) | Outcome::Unchanged(text) => self.0.activity(step, text),
         }
-    }
-}
-
-/// Returns the names of the images that the registry did not have.
-fn load_addon_images(
-    local: &LocalCluster,
-    images: &AddonImages,
-    version: &str,
-    has_policies: bool,
-    console: &Console,
-) -> Result<Vec<String>, Error> {
-    let load = |dir: &Path| Ok::<_, Error>(local.instance.load_archives(&local.settings, dir)?);
-    let load_recipe = |name, argument| {
-        load(&run_recipe(&local.instance.share_dir(), name, &[argument], console)?.join("images"))
-    };
-    match images {
-        AddonImages::None => Ok(Vec::new()),
-        AddonImages::Packed(dir) => load(dir),
-        AddonImages::Recipe if has_policies => {
-            Ok([load_recipe("addons", version)?, load_recipe("addon-images", addon::NETWORK_POLICIES)?]
-                .concat())
-        }
-        AddonImages::Recipe => load_recipe("addons", version),
     }
 }
 

@@ -3,13 +3,13 @@
 use std::process::Command;
 
 use kube::{Api, Resource as _, ResourceExt as _, api::DynamicObject};
+use seedbed_artifacts::Addon;
 use seedbed_crds::{DevCluster, KubernetesRelease, NodePool, conditions::condition};
 use seedbed_seed::{Instance, MachineType};
 
 use crate::{
     blueprint::push,
     bundled,
-    commands::addon,
     error::Error,
     objects::{HasState, Key, State},
     seed_cluster::SeedCluster,
@@ -100,7 +100,7 @@ fn manifests(version: &str, has_policies: bool) -> Result<[DynamicObject; 2], Er
     })?;
     cluster.data["spec"]["version"] = version.into();
     if has_policies {
-        push(&mut cluster.data["spec"]["addons"], serde_json::json!({"name": addon::NETWORK_POLICIES}));
+        push(&mut cluster.data["spec"]["addons"], serde_json::json!({"name": Addon::NetworkPolicies.name()}));
     }
     Ok([cluster, pool])
 }

@@ -1,11 +1,12 @@
 //! Decides whether the instance runs Argo CD and Prometheus, and gets what they need. Without a flag, it keeps what it has.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use pulldown_cmark::{Options, Parser, html};
+use seedbed_packages::Needs;
 use seedbed_seed::{GitOps, Instance, Monitoring, installed_grafana};
 
-use crate::{args::UpArgs, bundled, commands::gitops, console::Console, error::Error, script::run_recipe};
+use crate::{args::UpArgs, bundled, commands::gitops, console::Console, error::Error, provider::Provider};
 
 pub(super) struct Services {
     /// The URL of the repository that Argo CD follows.
@@ -30,43 +31,39 @@ impl Services {
         })
     }
 
-    /// Returns the options of `hack/install`.
-    pub(super) fn install_options(&self) -> impl Iterator<Item = &'static str> {
-        self.repository
-            .is_some()
-            .then_some("--gitops")
-            .into_iter()
-            .chain(self.is_monitored.then_some("--monitoring"))
+    /// Adds what these services need.
+    pub(super) fn needs(&self, needs: Needs) -> Needs {
+        Needs { gitops: self.repository.is_some(), monitoring: self.is_monitored, ..needs }
     }
 
-    pub(super) fn gitops(&self, files: &Path, console: &Console) -> Result<Option<GitOps>, Error> {
+    pub(super) fn gitops(&self, provider: &Provider, console: &Console) -> Result<Option<GitOps>, Error> {
         let Some(repository) = self.repository.clone() else { return Ok(None) };
         console.activity("images", "Argo CD");
-        let programs = run_recipe(files, "argocd", &[], console)?;
-        Ok(Some(GitOps { repository, programs, health_check: files.join("config/argocd/health.lua") }))
+        let programs = provider.get(seedbed_artifacts::argocd)?;
+        Ok(Some(GitOps {
+            repository,
+            programs,
+            health_check: provider.files().join("config/argocd/health.lua"),
+        }))
     }
 
-    pub(super) fn monitoring(&self, files: &Path, console: &Console) -> Option<Monitoring> {
+    pub(super) fn monitoring(&self, provider: &Provider, console: &Console) -> Option<Monitoring> {
         self.is_monitored.then(|| Monitoring {
-            config: files.join("config"),
+            config: provider.files().join("config"),
             runbook: web_page(bundled::RUNBOOK),
             grafana: installed_grafana()
-                .or_else(|| self.tries_grafana.then(|| download_grafana(files, console))?),
+                .or_else(|| self.tries_grafana.then(|| download_grafana(provider, console))?),
         })
     }
 }
 
-fn download_grafana(files: &Path, console: &Console) -> Option<PathBuf> {
+fn download_grafana(provider: &Provider, console: &Console) -> Option<PathBuf> {
     console.activity("images", "Grafana");
-    // The script has printed the reason.
-    let home = run_recipe(files, "grafana", &[], console).ok();
-    if home.is_none() {
-        console.print_step(
-            "monitoring",
-            "without Grafana; install it, and run `kubectl seedbed up --monitoring` again",
-        );
-    }
-    home
+    let warn = |error: &Error| {
+        let remedy = "without Grafana; install it, and run `kubectl seedbed up --monitoring` again";
+        console.print_step("monitoring", &format!("{error}\n{remedy}"));
+    };
+    provider.get(seedbed_artifacts::grafana).inspect_err(warn).ok()
 }
 
 /// Renders the runbook, with the anchors that GitHub gives the names of alerts.
