@@ -78,7 +78,7 @@ fn load_from_sources(
     })
 }
 
-/// Sends the folder of each add-on, and returns true if none is missing. The installer comes first, because the pod network may need it.
+/// Sends the folder of each add-on, and returns true if these add-ons lack nothing. The installer comes first, because the pod network may need it.
 fn get(
     session: &Session<'_>,
     version: &str,
@@ -89,7 +89,8 @@ fn get(
     let send = |folder| folders.send(folder).map_err(|_| artifacts::Error::Cancelled);
     let Installer { folder, missing } = artifacts::installer(session, version)?;
     send(folder)?;
-    let mut is_complete = missing.is_empty();
+    let is_unused = |chart: &str| chart.parse().is_ok_and(|addon: Addon| !addons.contains(&addon));
+    let mut is_complete = missing.iter().all(|(chart, _)| is_unused(chart));
     for (name, error) in missing {
         console.print_step(
             "warning",
