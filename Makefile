@@ -95,12 +95,16 @@ dist: ## Build the .deb, the tarball and the packed release in target/dist (DIST
 
 ##@ Test changes
 
+.PHONY: check
+check: ## Run the lints, and all tests that need neither root nor a cluster (five minutes once built)
+	@hack/test --check
+
 .PHONY: test
-test: ## Run all checks and tests of CI (about half an hour)
+test: ## Run all checks and tests of CI (about 25 minutes once built)
 	@hack/test
 
 .PHONY: e2e
-e2e: ## Run the slow tests, for hours (SUITES='simulation containers commands snapshots team install takeover emulated')
+e2e: ## Run the slow tests, for hours (SUITES='simulation containers commands snapshots team install fresh takeover emulated')
 	@hack/e2e $(SUITES)
 
 .PHONY: e2e-upgrade
@@ -135,8 +139,8 @@ simulator: compilers
 	@cargo build $(IN_SIM) --bin seedbed-sim --tests
 
 .PHONY: simulation-test
-simulation-test: compilers ## Run the simulation's scenarios: crash matrix, upgrade matrix, regressions
-	@cargo test $(IN_SIM) --no-fail-fast --tests
+simulation-test: compilers ## Run the simulation's scenarios: crash matrix, upgrade matrix, regressions (QUICK=1: samples of the matrices)
+	@cargo test $(IN_SIM) --no-fail-fast --tests $(if $(call enabled,QUICK),,-- --include-ignored)
 
 .PHONY: mutation-test
 mutation-test: compilers ## Enable known bugs one by one, and check that the simulation finds each

@@ -59,7 +59,34 @@ async fn upgrade_with_fault(
     }
 }
 
+/// A sample of the matrix below, with each fault and each phase at least once.
 #[rstest]
+#[case("Snapshot", Fault::FailsOnce)]
+#[case("ControlPlane", Fault::FailsForGood)]
+#[case("Nodes", Fault::FailsForGood)]
+#[case("Commit", Fault::FailsLate)]
+#[case("Preload", Fault::Hangs)]
+#[case("Commit", Fault::OperatorKilled)]
+#[case("ControlPlane", Fault::PowerCut)]
+#[case("Soak", Fault::ControlPlaneKilled)]
+#[case("Nodes", Fault::WorkerKilled)]
+#[case("Addons", Fault::HostAway)]
+#[case("Verify", Fault::ChildCut)]
+#[case("Soak", Fault::Cancelled)]
+#[case("ControlPlane", Fault::Deleted)]
+#[case("Preload", Fault::Second)]
+#[case("Nodes", Fault::StatusLost)]
+#[case("Commit", Fault::JournalLost)]
+#[case("Addons", Fault::BothLost)]
+#[case("Soak", Fault::BothLostAndCancelled)]
+fn upgrade_completes_despite_a_fault(#[case] phase: &str, #[case] fault: Fault) {
+    for shape in [(1, 1, 1), (3, 1, 1)] {
+        run_in_virtual_time(upgrade_with_fault(phase, fault, shape));
+    }
+}
+
+#[rstest]
+#[ignore = "exhaustive: make simulation-test runs it"]
 fn upgrade_completes_despite_faults(
     #[values("Snapshot", "Preload", "ControlPlane", "Soak", "Commit", "Nodes", "Addons", "Verify")]
     phase: &str,
