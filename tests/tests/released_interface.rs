@@ -1,21 +1,28 @@
-//! What users wrote against the first release keeps working: nothing of its interface disappears or becomes stricter.
+//! What users wrote against a release keeps working: nothing of its interface disappears or becomes stricter.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests may panic")]
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_tests::{repository_root, run_command};
 use serde_json::{Value, json};
 
+const RELEASES: [&str; 2] = ["0.1.0", "0.2.0"];
+/// The folders with the programs and scripts that read environment variables.
+const SOURCES: [&str; 7] =
+    ["artifacts/src", "cli/src", "hack", "operator/src", "seed/src", "tests/conformance", "tests/src"];
+
 fn read(path: &str) -> String {
     fs::read_to_string(repository_root().join(path)).unwrap()
 }
 
-/// Returns the contents of all files in a folder.
-fn read_all(folder: &str) -> Vec<String> {
-    let files = fs::read_dir(repository_root().join(folder)).unwrap();
-    files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect()
+/// Returns the contents of all files in a folder and below it.
+fn read_all(folder: impl AsRef<Path>) -> Vec<String> {
+    let paths = fs::read_dir(repository_root().join(folder)).unwrap().map(|file| file.unwrap().path());
+    let text = |path| String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned();
+    paths.flat_map(|path| if path.is_dir() { read_all(path) } else { vec![text(path)] }).collect()
 }
 
 fn has_word(text: &str, word: &str) -> bool {
@@ -33,7 +40,8 @@ fn help(command: &str) -> Result<String, String> {
 #[test]
 fn commands_flags_conditions_metrics_targets_and_values_still_exist() {
     let makefile = read("Makefile");
-    let metrics = read_all("operator/src/metrics").concat();
+    let metrics = ["operator/src/metrics", "operator/src/monitoring"].map(read_all).concat().concat();
+    let sources = SOURCES.map(read_all).concat().concat();
     let values: Value = serde_saphyr::from_str(&read("charts/seedbed-operator/values.yaml")).unwrap();
     let exists = |line: &&str| {
         let (kind, rest) = line.split_once(' ').unwrap();
@@ -49,11 +57,14 @@ fn commands_flags_conditions_metrics_targets_and_values_still_exist() {
             "metric" => metrics.contains(&format!("\"{name}\"")),
             "target" => makefile.contains(&format!("\n{name}:")),
             "variable" => has_word(&makefile, name),
+            "environment" => {
+                sources.contains(&format!("\"{name}\"")) || sources.contains(&format!("${{{name}"))
+            }
             "value" => values.pointer(name).is_some(),
             _ => panic!("unknown line: {line}"),
         }
     };
-    let released = read("tests/released/interface.txt");
+    let released = RELEASES.map(|release| read(&format!("tests/released/{release}/interface.txt"))).concat();
     let missing: Vec<&str> = released.lines().filter(|line| !exists(line)).collect();
     assert!(missing.is_empty(), "missing or incomplete:\n{}", missing.join("\n"));
 }
@@ -147,14 +158,30 @@ fn breaks(path: &str, released: &Value, today: &Value) -> Vec<String> {
 }
 
 #[test]
-fn crds_accept_what_the_first_release_accepted() {
-    let released: Vec<Value> = serde_json::from_str(&read("tests/released/crds.json")).unwrap();
+fn chart_accepts_the_values_that_it_accepted() {
+    let [released, today] = ["tests/released/0.2.0", "charts/seedbed-operator"]
+        .map(|folder| serde_json::from_str(&read(&format!("{folder}/values.schema.json"))).unwrap());
+    let found = breaks("values", &released, &today);
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+#[test]
+fn crds_accept_what_the_releases_accepted() {
+    for release in RELEASES {
+        assert_crds_are_compatible(release);
+    }
+}
+
+fn assert_crds_are_compatible(release: &str) {
+    let released: Vec<Value> =
+        serde_json::from_str(&read(&format!("tests/released/{release}/crds.json"))).unwrap();
     let today: Vec<Value> =
         read_all("crds/generated").iter().map(|text| serde_saphyr::from_str(text).unwrap()).collect();
     let mut found = Vec::new();
     for old in &released {
         let kind = old["names"]["kind"].as_str().unwrap();
         let new = &today.iter().find(|crd| crd["spec"]["names"]["kind"] == kind).unwrap()["spec"];
+        let kind = &format!("{kind} of {release}");
         for field in ["/group", "/scope", "/names/plural", "/names/singular"] {
             assert_eq!(old.pointer(field), new.pointer(field), "{kind}");
         }

@@ -11,6 +11,8 @@ pub mod kubeconfig;
 pub mod lock;
 pub mod node_cidrs;
 pub mod pki;
+#[cfg(test)]
+mod released;
 pub mod secrets;
 pub mod snapshot_secret;
 

@@ -45,6 +45,10 @@ pub async fn load(
     else {
         return Ok(None);
     };
+    parse(secret)
+}
+
+pub(super) fn parse(secret: Secret) -> Result<Option<(Contents, ClusterPki)>, ReconcileError> {
     let (what, data) = (metadata::describe(&secret), secret.data.unwrap_or_default());
     let text = |key: &str| {
         data.get(key).map(|bytes| String::from_utf8_lossy(&bytes.0).into_owned()).unwrap_or_default()

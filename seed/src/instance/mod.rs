@@ -491,16 +491,18 @@ mod tests {
     }
 
     #[test]
-    fn files_of_the_first_release_are_read() {
-        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released");
-        let instance = Instance::with_root(&released, "instance").unwrap();
-        let settings = instance.existing_settings().unwrap();
-        assert_eq!((settings.mode, settings.libvirt_uri()), (LibvirtMode::Namespace, "lxc:///system"));
-        assert!(!instance.is_sample_pending(), "its user may have deleted the sample");
-        let unit: crate::instance::unit::Unit =
-            files::read_json(&instance.path("unit.json")).unwrap().unwrap();
-        assert!(unit.in_namespace && unit.program.ends_with("seedbed-operator"));
-        assert!(!crate::ProcessId::read(&instance.path("operator.json")).unwrap().unwrap().is_running());
+    fn files_of_releases_are_read() {
+        for release in ["0.1.0", "0.2.0"] {
+            let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released").join(release);
+            let instance = Instance::with_root(&released, "instance").unwrap();
+            let settings = instance.existing_settings().unwrap();
+            assert_eq!((settings.mode, settings.libvirt_uri()), (LibvirtMode::Namespace, "lxc:///system"));
+            assert!(!instance.is_sample_pending(), "its user may have deleted the sample");
+            let unit: crate::instance::unit::Unit =
+                files::read_json(&instance.path("unit.json")).unwrap().unwrap();
+            assert!(unit.in_namespace && unit.program.ends_with("seedbed-operator"));
+            assert!(!crate::ProcessId::read(&instance.path("operator.json")).unwrap().unwrap().is_running());
+        }
     }
 
     #[test]

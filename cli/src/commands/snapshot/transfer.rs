@@ -183,3 +183,27 @@ fn secret(snapshot: &ClusterSnapshot, data: BTreeMap<String, Vec<u8>>) -> Secret
         ..Secret::default()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn file_that_a_release_exported_opens_whole() {
+        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released/0.2.0");
+        let path = released.join("exported.tar");
+        let (data, found) = archive::verify(File::open(&path).unwrap()).unwrap();
+        let (snapshot, stored): (ClusterSnapshot, Secret) =
+            serde_json::from_slice(&fs::read(released.join("snapshot.json")).unwrap()).unwrap();
+        let expected = disks(&parse("exported.tar", &data).unwrap(), "");
+        assert_eq!(expected.into_iter().map(|(entry, ..)| entry).collect::<Vec<_>>(), found);
+        assert_eq!(secret(&snapshot, data).data, stored.data);
+        for entry in found {
+            let image = NamedTempFile::new().unwrap();
+            archive::extract(&path, &entry, image.path()).unwrap();
+            assert!(fs::read(image.path()).unwrap().starts_with(b"QFI\xfb"), "{entry} is no qcow2 image");
+        }
+    }
+}

@@ -3,31 +3,33 @@
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use seedbed_crds::{DevCluster, NodePool};
+use rstest::rstest;
+use seedbed_crds::{DevCluster, DevMachine, NodePool};
 use seedbed_planner::machine_template::{FileContents, Template, control_plane_hash, worker_hash};
 use seedbed_planner::upgrade::Version;
 use seedbed_planner::{addons, names};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-fn released(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/released").join(name)
+fn read(release: &str, file: &str) -> String {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/released");
+    fs::read_to_string(folder.join(release).join(file)).unwrap()
 }
 
-fn samples<K: DeserializeOwned>(kind: &str) -> Vec<K> {
-    let objects: Vec<Value> = serde_json::from_slice(&fs::read(released("samples.json")).unwrap()).unwrap();
+fn objects<K: DeserializeOwned>(release: &str, file: &str, kind: &str) -> Vec<K> {
+    let objects: Vec<Value> = serde_json::from_str(&read(release, file)).unwrap();
     let of_kind = objects.into_iter().filter(|object| object["kind"] == kind);
     of_kind.map(|object| serde_json::from_value(object).unwrap()).collect()
 }
 
 /// Compares a file with the lines that `hashes` returns for each control plane and each pool.
-fn assert_pinned(file: &str, hashes: impl Fn(Template) -> Vec<String>) {
+fn assert_pinned(release: &str, file: &str, hashes: impl Fn(Template) -> Vec<String>) {
     let contents = &FileContents::from([(("full-example".into(), "token".into()), b"example".to_vec())]);
-    let pools: Vec<NodePool> = samples("NodePool");
+    let pools: Vec<NodePool> = objects(release, "samples.json", "NodePool");
     let mut found = Vec::new();
-    for cluster in samples::<DevCluster>("DevCluster") {
+    for cluster in objects::<DevCluster>(release, "samples.json", "DevCluster") {
         let pools =
             pools.iter().filter(|pool| cluster.metadata.name.as_ref() == Some(&pool.spec.cluster_ref.name));
         for pool in [None].into_iter().chain(pools.map(Some)) {
@@ -37,12 +39,12 @@ fn assert_pinned(file: &str, hashes: impl Fn(Template) -> Vec<String>) {
         }
     }
     let found = found.join("\n");
-    assert!(found == fs::read_to_string(released(file)).unwrap().trim(), "{file} differs from:\n{found}\n");
+    assert!(found == read(release, file).trim(), "{release}/{file} differs from:\n{found}\n");
 }
 
-#[test]
-fn hashes_of_version_1_are_those_of_the_first_release() {
-    assert_pinned("hashes-v1.txt", |Template { cluster, pool, contents }| {
+#[rstest]
+fn hashes_of_version_1_stay_the_same(#[values("0.1.0", "0.2.0")] release: &str) {
+    assert_pinned(release, "hashes-v1.txt", |Template { cluster, pool, contents }| {
         if let Some(pool) = pool {
             return vec![format!("worker {}", worker_hash(cluster, pool, &cluster.version, contents))];
         }
@@ -56,17 +58,28 @@ fn hashes_of_version_1_are_those_of_the_first_release() {
     });
 }
 
-#[test]
-fn hashes_of_version_2_stay_the_same() {
-    assert_pinned("hashes-v2.txt", |template| {
+#[rstest]
+fn hashes_of_version_2_stay_the_same(#[values("0.1.0", "0.2.0")] release: &str) {
+    assert_pinned(release, "hashes-v2.txt", |template| {
         template.annotations().iter().map(|(name, hash)| format!("{name} {hash}")).collect()
     });
 }
 
+#[rstest]
+fn running_machines_match_their_templates(#[values("0.1.0", "0.2.0")] release: &str) {
+    let cluster: DevCluster = objects(release, "ready.json", "DevCluster").remove(0);
+    let pool: NodePool = objects(release, "ready.json", "NodePool").remove(0);
+    let [control_plane, worker]: [DevMachine; 2] =
+        objects(release, "ready.json", "DevMachine").try_into().unwrap();
+    let template = Template { cluster: &cluster.spec, pool: None, contents: &FileContents::new() };
+    assert!(template.matches(&control_plane) && template.has_commands(&control_plane));
+    assert!(Template { pool: Some(&pool.spec), ..template }.matches(&worker));
+}
+
 /// A volume with another name would count as lost, and its machine would be replaced.
-#[test]
-fn root_volumes_keep_their_names() {
-    let domain = fs::read_to_string(released("domain.xml")).unwrap();
+#[rstest]
+fn root_volumes_keep_their_names(#[values("0.1.0", "0.2.0")] release: &str) {
+    let domain = read(release, "domain.xml");
     let uid = domain.split("machine-uid=\"").nth(1).unwrap().split('"').next().unwrap();
     let name = |is_container| names::root_volume("default", "demo-workers-0", uid, is_container);
     assert!(domain.contains(&format!("/{}'", name(true))), "{}", name(true));

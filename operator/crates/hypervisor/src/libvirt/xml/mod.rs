@@ -28,31 +28,45 @@ pub(crate) use volume::{VolumeXml, parse_volume, render_backup, render_volume};
 mod tests {
     use super::*;
 
-    const RELEASED_DOMAIN: &str = include_str!("../../../../../../tests/released/domain.xml");
-    const RELEASED_NETWORK: &str = include_str!("../../../../../../tests/released/network.xml");
+    /// The domain and the network that each release defined.
+    const RELEASED: [(&str, &str); 2] = [
+        (
+            include_str!("../../../../../../tests/released/0.1.0/domain.xml"),
+            include_str!("../../../../../../tests/released/0.1.0/network.xml"),
+        ),
+        (
+            include_str!("../../../../../../tests/released/0.2.0/domain.xml"),
+            include_str!("../../../../../../tests/released/0.2.0/network.xml"),
+        ),
+    ];
 
     #[test]
-    fn domain_and_network_of_the_first_release_keep_their_owner() {
-        let (domain, network) =
-            (parse_domain(RELEASED_DOMAIN).unwrap(), parse_network(RELEASED_NETWORK).unwrap());
-        let owner = domain.owner.unwrap();
-        assert_eq!(owner.machine.as_deref(), Some("demo-workers-0"));
-        assert_eq!(owner.cluster_uid, network.owner.unwrap().cluster_uid);
-        assert!(domain.root_file.unwrap().ends_with(".root.raw"));
-        assert!(network.reservations.iter().any(|reservation| reservation.mac == domain.nics[0].mac));
+    fn domains_and_networks_of_releases_keep_their_owner() {
+        for (domain, network) in RELEASED {
+            assert!(check_format(domain).is_ok() && check_format(network).is_ok());
+            let (domain, network) = (parse_domain(domain).unwrap(), parse_network(network).unwrap());
+            let owner = domain.owner.unwrap();
+            assert_eq!(owner.machine.as_deref(), Some("demo-workers-0"));
+            assert_eq!(owner.cluster_uid, network.owner.unwrap().cluster_uid);
+            assert!(domain.root_file.unwrap().ends_with(".root.raw"));
+            assert!(network.reservations.iter().any(|reservation| reservation.mac == domain.nics[0].mac));
+        }
     }
 
     #[test]
-    fn domain_of_the_first_release_changes_only_its_size() {
-        let before = parse_domain(RELEASED_DOMAIN).unwrap();
-        let after = parse_domain(&resized(RELEASED_DOMAIN, 3, 1 << 30)).unwrap();
-        assert_eq!(after, DomainXml { cpus: 3, memory_bytes: 1 << 30, ..before });
+    fn domains_of_releases_change_only_their_size() {
+        for (domain, _) in RELEASED {
+            let before = parse_domain(domain).unwrap();
+            let after = parse_domain(&resized(domain, 3, 1 << 30)).unwrap();
+            assert_eq!(after, DomainXml { cpus: 3, memory_bytes: 1 << 30, ..before });
+        }
     }
 
     #[test]
     fn domain_of_a_later_release_has_no_known_owner() {
-        let later = RELEASED_DOMAIN.replace("<seedbed:owner ", r#"<seedbed:owner format-version="2" "#);
+        let [_, (domain, _)] = RELEASED;
+        let later = domain.replace(r#"format-version="1""#, r#"format-version="2""#);
         assert_eq!(parse_domain(&later).unwrap().owner, None);
-        assert!(check_format(&later).is_err() && check_format(RELEASED_DOMAIN).is_ok());
+        assert!(check_format(&later).is_err());
     }
 }
