@@ -68,8 +68,10 @@ impl<'a> Entry<'a> {
     }
 
     fn lock(&self, path: &Path, try_lock: fn(&File) -> Result<(), TryLockError>) -> Result<File> {
-        // Reading is enough for a lock, also on a file that root has created.
-        let file = File::open(path).or_else(|_| File::create(path)).map_err(Error::file("create", path))?;
+        // NFS locks only files that are open for writing. Elsewhere reading is enough, which a file of root needs.
+        let file = File::options().read(true).append(true).create(true).open(path);
+        let file =
+            file.or_else(|error| File::open(path).map_err(|_| error)).map_err(Error::file("create", path))?;
         let task = self.session.task(&self.label);
         loop {
             match try_lock(&file) {

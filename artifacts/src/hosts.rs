@@ -8,6 +8,8 @@ use std::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Experience {
     Answers,
+    /// It exists, but all attempts of the last request have failed.
+    Fails,
     /// With the cause.
     Unreachable(String),
 }

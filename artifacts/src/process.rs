@@ -4,7 +4,7 @@ use std::{
     collections::BTreeSet,
     ffi::{OsStr, OsString},
     fs,
-    io::{BufRead as _, BufReader, Read as _},
+    io::{BufRead as _, BufReader, ErrorKind, Read as _},
     os::unix::ffi::OsStringExt as _,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Output, Stdio},
@@ -133,8 +133,18 @@ fn run(
 ) -> Result<(ExitStatus, Vec<u8>)> {
     session.go_on()?;
     let failed = |source| Error::Start { program: name.to_owned(), source };
-    let mut child =
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(failed)?;
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut attempts = 0;
+    let mut child = loop {
+        attempts += 1;
+        match command.spawn() {
+            // A program that has just been unpacked is still open in a child that another thread is about to start.
+            Err(error) if error.kind() == ErrorKind::ExecutableFileBusy && attempts < 100 => {
+                session.pause(POLL_INTERVAL)?;
+            }
+            started => break started.map_err(failed)?,
+        }
+    };
     let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
     thread::scope(|scope| {
         scope.spawn(|| {

@@ -95,7 +95,9 @@ impl Settings {
             scripts: scripts.to_owned(),
             cache: path::absolute(&cache).map_err(Error::file("find", &cache))?,
             sources: text("SEEDBED_SOURCES").map_or(Ok(Source::ALL.to_vec()), |names| sources(&names))?,
-            file_mirror: text("SEEDBED_FILE_MIRROR"),
+            // As for curl, an address without a scheme means HTTP.
+            file_mirror: text("SEEDBED_FILE_MIRROR")
+                .map(|mirror| if mirror.contains("://") { mirror } else { format!("http://{mirror}") }),
             image_mirror: text("SEEDBED_IMAGE_MIRROR"),
             image_digests: path("SEEDBED_IMAGE_DIGESTS"),
             // These are the rules of curl, which ignores HTTP_PROXY in capitals.

@@ -86,8 +86,8 @@ fn choose(
         offers.iter().find(|offer| is_allowed(offer) && offer.source.name() == recorded.trim())
     {
         match (offer.take)() {
-            // The entry is gone, and so is its source.
-            Err(Error::Unavailable(_)) => {}
+            // The entry is gone, and its source may be too. A download asks for the checksum first.
+            Err(Error::Unavailable(_) | Error::NoChecksum { .. }) => {}
             result => return result,
         }
     }
@@ -98,12 +98,15 @@ fn choose(
             reasons.push(format!("SEEDBED_SOURCES lacks '{}'", offer.source.name()));
             continue;
         }
-        match (offer.check)() {
+        // A source can also turn out to lack a later part, such as the second image of an add-on.
+        let taken = (offer.check)().and_then(|()| {
+            announce(offer.source, &reasons);
+            (offer.take)()
+        });
+        match taken {
             Err(Error::Unavailable(reason)) => reasons.push(reason),
-            checked => {
-                checked?;
-                announce(offer.source, &reasons);
-                let folder = (offer.take)()?;
+            taken => {
+                let folder = taken?;
                 fs::write(&record, format!("{}\n", offer.source.name()))
                     .map_err(Error::file("write", &record))?;
                 return Ok(folder);

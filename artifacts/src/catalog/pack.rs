@@ -42,7 +42,7 @@ pub fn unpack(session: &Session<'_>, pack: &str) -> Result<Pack> {
         let file = fs::canonicalize(pack).ok().filter(|file| file.is_file() && File::open(file).is_ok());
         let file = file.ok_or_else(|| {
             Error::unexpected(
-                format!("cannot read the packed release {pack}"),
+                format!("cannot read the packed release {}", without_password(pack)),
                 "no such file",
                 "a file or an http or https URL",
             )
@@ -62,6 +62,12 @@ pub fn unpack(session: &Session<'_>, pack: &str) -> Result<Pack> {
         Error::unexpected(object.display().to_string(), "no version", "a KubernetesRelease")
     })?;
     Ok(Pack { version, release, addons: folder.join("addons") })
+}
+
+/// What is no file may be a URL with a mistake in its scheme.
+fn without_password(pack: &str) -> String {
+    let parts = pack.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?.1)));
+    parts.map_or_else(|| pack.to_owned(), |(scheme, rest)| format!("{scheme}://{rest}"))
 }
 
 /// Returns the path, size and time of a file. Existing entries are named after this exact text, with its local time zone.

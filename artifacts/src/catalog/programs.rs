@@ -178,10 +178,12 @@ impl Program {
                 commands(module, &CONTAINERD, format!("-X {module}/version.Version={version}"))
             }
             // It has only the plugins that this file imports.
-            Self::CoreDns => go_build(
-                "github.com/coredns/coredns",
-                &[session.settings.scripts.join("coredns.go").display().to_string()],
-            ),
+            Self::CoreDns => {
+                // The key of the build leaves out the temporary folder of the scripts only if that is its real path.
+                let scripts = &session.settings.scripts;
+                let scripts = scripts.canonicalize().map_err(Error::file("find", scripts))?;
+                go_build("github.com/coredns/coredns", &[scripts.join("coredns.go").display().to_string()])
+            }
             Self::Helm => {
                 go_build(&format!("helm.sh/helm/{major}"), &[format!("helm.sh/helm/{major}/cmd/helm")])
             }

@@ -6,15 +6,18 @@ use reqwest::{
     NoProxy, Proxy, StatusCode,
     blocking::{Client, RequestBuilder, Response},
     dns::{Addrs, Name, Resolve, Resolving},
-    header::RETRY_AFTER,
+    header::{CONTENT_RANGE, RETRY_AFTER},
 };
 
-use super::retry::Failure;
+use super::{reply::Head, retry::Failure};
 use crate::{
     error::{Error, Result},
     session::Session,
     settings::Settings,
 };
+
+/// How hyper-util words a 407 to the request for a tunnel. It does not export the type of that error.
+const PROXY_WANTS_PASSWORD: &str = "proxy authorization required";
 
 #[derive(Debug, thiserror::Error)]
 #[error("the name does not resolve")]
@@ -95,15 +98,18 @@ fn tls(settings: &Settings) -> Result<rustls::ClientConfig> {
 }
 
 /// Sends a request. A response that is no success is a failure, except for the answer to a range that the file does not have.
-pub(super) fn send(request: RequestBuilder) -> Result<Response, Failure> {
+pub(super) fn send(request: RequestBuilder) -> Result<(Head, Response), Failure> {
     let response = request.send().map_err(|error| {
         let error = error.without_url();
+        let cause = cause_of(&error);
         if causes(&error).any(<dyn StdError>::is::<UnknownName>) {
             Failure::UnknownName
+        } else if cause.ends_with(PROXY_WANTS_PASSWORD) {
+            Failure::Denied(cause)
         } else if error.is_connect() {
-            Failure::NoConnection(cause_of(&error))
+            Failure::NoConnection(cause)
         } else {
-            Failure::Busy(cause_of(&error), None)
+            Failure::Busy(cause, None)
         }
     })?;
     let header = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
@@ -112,9 +118,15 @@ pub(super) fn send(request: RequestBuilder) -> Result<Response, Failure> {
     let is_limited = wish.is_some() || header("x-ratelimit-remaining") == Some("0");
     let status = response.status();
     let cause = format!("HTTP status {status}");
+    let head = |start| Head { start, length: response.content_length() };
     match status {
-        _ if status.is_success() => Ok(response),
-        StatusCode::RANGE_NOT_SATISFIABLE => Ok(response),
+        StatusCode::PARTIAL_CONTENT => {
+            let start = header(CONTENT_RANGE.as_str())
+                .and_then(|range| range.strip_prefix("bytes ")?.split('-').next()?.parse().ok());
+            Ok((head(start), response))
+        }
+        _ if status.is_success() => Ok((head(Some(0)), response)),
+        StatusCode::RANGE_NOT_SATISFIABLE => Ok((head(None), response)),
         StatusCode::NOT_FOUND | StatusCode::GONE => Err(Failure::Missing),
         StatusCode::UNAUTHORIZED | StatusCode::PROXY_AUTHENTICATION_REQUIRED => Err(Failure::Denied(cause)),
         StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => Err(Failure::Busy(cause, wish)),

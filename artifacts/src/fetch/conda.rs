@@ -1,6 +1,10 @@
 //! Takes programs from conda-forge. micromamba checks each package against the digest in the channel's index.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Output,
+};
 
 use super::retry::{Failure, persist};
 use crate::{
@@ -56,7 +60,7 @@ impl<'a> Packages<'a> {
             cache::create_dir(&entry.join("bin"))?;
             self.parts().flat_map(|(_, programs)| programs.split(',')).try_for_each(|program| {
                 let (from, to) = (prefix.join("bin").join(program), entry.join("bin").join(program));
-                std::fs::copy(&from, &to).map_err(Error::file("copy", &from))?;
+                fs::copy(&from, &to).map_err(Error::file("copy", &from))?;
                 make_executable(&to)
             })
         })
@@ -107,13 +111,48 @@ impl<'a> Packages<'a> {
             self.parts().map(|(package, _)| format!("{package}=={}", self.version.trim_start_matches('v'))),
         );
         persist(session, "conda-forge", &name, || {
+            // micromamba refuses the folder that a failed attempt has left.
+            let _ = fs::remove_dir_all(prefix);
             let output = process::output(session, "micromamba", &mut command)?;
-            let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
-            match (output.status.success(), report.get("solver_problems")) {
-                (true, _) => Ok(()),
-                (false, Some(_)) => Err(Failure::Missing),
-                (false, None) => Err(Failure::NoConnection(last_words(&output))),
-            }
+            if output.status.success() { Ok(()) } else { Err(classify(&output)) }
         })
+    }
+}
+
+/// micromamba has one exit code for all failures. Its log, which is part of the report, has the HTTP status or the error number of curl.
+fn classify(output: &Output) -> Failure {
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    let log = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    let numbers_after = |words: &str| -> Vec<u16> {
+        let number = |rest: &str| rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok();
+        log.split(words).skip(1).filter_map(number).collect()
+    };
+    let statuses = numbers_after("Transfer finalized, status: ");
+    let status = |is_wanted: fn(u16) -> bool| {
+        statuses.iter().find(|status| is_wanted(**status)).map(|status| format!("HTTP status {status}"))
+    };
+    // This comes first, because the solver also misses a package if only a part of the index has arrived.
+    if let Some(cause) = status(|status| matches!(status, 408 | 429 | 500..)) {
+        return Failure::Busy(cause, None);
+    }
+    if let Some(&number) = numbers_after("Download error (").last() {
+        let cause = format!("error {number} of curl in micromamba");
+        let never_connected =
+            ["Failed to connect", "Connection timed out", "CONNECT"].iter().any(|words| log.contains(words));
+        return match number {
+            5 | 6 => Failure::UnknownName,
+            // An incomplete file, a timeout, an empty reply, and broken connections.
+            18 | 28 | 52 | 55 | 56 | 92 if !never_connected => Failure::Busy(cause, None),
+            _ => Failure::NoConnection(cause),
+        };
+    }
+    if let Some(cause) = status(|status| matches!(status, 401 | 407)) {
+        Failure::Denied(cause)
+    } else if report.get("solver_problems").is_some() || statuses.contains(&404) {
+        Failure::Missing
+    } else if let Some(cause) = status(|status| status >= 400) {
+        Failure::Refused(cause)
+    } else {
+        Failure::NoConnection(last_words(output))
     }
 }

@@ -2,17 +2,15 @@
 
 use std::{
     fs::{self, File},
-    io::{Read as _, Write as _},
+    io::{ErrorKind, Write as _},
     path::Path,
 };
 
-use reqwest::{
-    StatusCode, Url,
-    header::{CONTENT_RANGE, RANGE},
-};
+use reqwest::{Method, Url, header::RANGE};
 
 use super::{
-    client::{self, cause_of, send},
+    client::{self, send},
+    reply::{Head, Reply},
     retry::{Failure, persist},
 };
 use crate::{
@@ -25,9 +23,9 @@ use crate::{
 /// A transfer that got this much further does not count as a failed attempt.
 const REAL_PROGRESS: u64 = 1 << 20;
 /// The longest file of checksums or versions.
-const TEXT_LIMIT: u64 = 1 << 20;
+const TEXT_LIMIT: usize = 1 << 20;
 
-/// A file on a server.
+/// A file on a server, or in the folder of a `file://` mirror.
 pub(crate) struct Remote<'a> {
     session: &'a Session<'a>,
     /// It can contain a password, so messages show only the parts below.
@@ -38,7 +36,7 @@ pub(crate) struct Remote<'a> {
 
 impl<'a> Remote<'a> {
     pub(crate) fn new(session: &'a Session<'a>, url: &str) -> Result<Self> {
-        let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https" | "file"));
         let url = url.ok_or_else(|| {
             Error::unexpected(
                 "the address of a mirror or a packed release",
@@ -47,7 +45,7 @@ impl<'a> Remote<'a> {
             )
         })?;
         let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
-        let host = format!("{}{port}", url.host_str().unwrap_or_default());
+        let host = format!("{}{port}", url.host_str().unwrap_or("the mirror's folder"));
         let name = url.path().rsplit('/').next().unwrap_or_default().to_owned();
         Ok(Self { session, url, host, name })
     }
@@ -58,22 +56,25 @@ impl<'a> Remote<'a> {
     }
 
     pub(crate) fn shown(&self) -> String {
-        format!("{}://{}{}", self.url.scheme(), self.host, self.url.path())
+        let host = if self.url.has_host() { &self.host } else { "" };
+        format!("{}://{host}{}", self.url.scheme(), self.url.path())
     }
 
     /// Fails unless the server has the file.
     pub(crate) fn probe(&self) -> Result<()> {
-        let (client, task) = (client::of(self.session)?, self.session.task(&self.name));
+        let task = self.session.task(&self.name);
         task.show(Progress::Text(&format!("asking {}", self.host)));
-        self.persist(|| send(client.head(self.url.clone())).map(drop))
+        self.persist(|| self.request(Method::HEAD, 0).map(drop))
     }
 
     pub(crate) fn text(&self) -> Result<String> {
-        let client = client::of(self.session)?;
         self.persist(|| {
-            let mut bytes = Vec::new();
-            let read = send(client.get(self.url.clone()))?.take(TEXT_LIMIT).read_to_end(&mut bytes);
-            read.map_err(|error| Failure::Busy(cause_of(&error), None))?;
+            let (reply, mut bytes) = (self.request(Method::GET, 0)?, Vec::new());
+            while bytes.len() < TEXT_LIMIT
+                && let Some(piece) = reply.piece()?
+            {
+                bytes.extend(piece);
+            }
             Ok(String::from_utf8_lossy(&bytes).into_owned())
         })
     }
@@ -91,12 +92,21 @@ impl<'a> Remote<'a> {
     /// Downloads the file, and fails unless it has this SHA-256. A download that breaks off continues where it ended, also in a later run.
     pub(crate) fn download(&self, expected: &str, to: &Path) -> Result<()> {
         let part = self.session.settings.cache.join("downloads").join(expected);
-        if cache::digest_of(&part).ok().as_deref() != Some(expected) {
-            self.transfer(&part, true)?;
-            let found = cache::digest_of(&part)?;
-            if found != expected {
+        let earlier = cache::digest_of(&part).ok();
+        if earlier.as_deref() != Some(expected) {
+            let complete = || {
+                self.transfer(&part, true)?;
+                let found = cache::digest_of(&part)?;
+                if found == expected {
+                    return Ok(());
+                }
                 fs::remove_file(&part).map_err(Error::file("delete", &part))?;
-                return Err(Error::WrongChecksum { url: self.shown(), found, expected: expected.to_owned() });
+                Err(Error::WrongChecksum { url: self.shown(), found, expected: expected.to_owned() })
+            };
+            match complete() {
+                // The server may be right: a power loss or another mirror can have spoiled what an earlier run has left.
+                Err(Error::WrongChecksum { .. }) if earlier.is_some() => complete()?,
+                result => result?,
             }
         }
         fs::rename(&part, to).map_err(Error::file("move", &part))
@@ -122,41 +132,48 @@ impl<'a> Remote<'a> {
 
     /// Writes the file from this byte on.
     fn receive(&self, path: &Path, start: u64, task: &Task<'_>) -> Result<(), Failure> {
-        let request = client::of(self.session)?.get(self.url.clone());
-        let mut response =
-            send(if start > 0 { request.header(RANGE, format!("bytes={start}-")) } else { request })?;
-        let range =
-            response.headers().get(CONTENT_RANGE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let mut done = match response.status() {
-            StatusCode::PARTIAL_CONTENT if range.starts_with(&format!("bytes {start}-")) => start,
-            StatusCode::PARTIAL_CONTENT | StatusCode::RANGE_NOT_SATISFIABLE if start > 0 => {
-                return self.receive(path, 0, task);
-            }
+        let reply = self.request(Method::GET, start)?;
+        let mut done = match reply.head.start {
             // A server that cannot continue sends the whole file.
-            _ => 0,
+            Some(found) if found == start || found == 0 => found,
+            _ if start > 0 => return self.receive(path, 0, task),
+            _ => return Err(Failure::Busy("it sends only a part of the file".to_owned(), None)),
         };
         let failed = Error::file("write", path);
         let mut file = File::options().create(true).append(true).open(path).map_err(&failed)?;
         file.set_len(done).map_err(&failed)?;
-        let (total, mut buffer) =
-            (response.content_length().map(|left| done.saturating_add(left)), vec![0; 1 << 16]);
+        let total = reply.head.length.map(|left| done.saturating_add(left));
         loop {
-            self.session.go_on()?;
             task.show(Progress::Bytes { done, total });
-            let broke_off =
-                |error| Failure::Busy(format!("the download broke off ({})", cause_of(&error)), None);
-            match response.read(&mut buffer).map_err(broke_off)? {
-                0 => return Ok(()),
-                count => {
-                    file.write_all(&buffer[..count]).map_err(&failed)?;
-                    done += count as u64;
-                }
-            }
+            let Some(piece) = reply.piece()? else { return Ok(()) };
+            file.write_all(&piece).map_err(&failed)?;
+            done += piece.len() as u64;
         }
+    }
+
+    /// Asks for the file from this byte on.
+    fn request(&self, method: Method, start: u64) -> Result<Reply<'a>, Failure> {
+        if self.url.scheme() == "file" {
+            let path = self.url.to_file_path().map_err(|()| Failure::Missing)?;
+            return Reply::to(self.session, move || open(&path));
+        }
+        let request = client::of(self.session)?.request(method, self.url.clone());
+        let request = if start > 0 { request.header(RANGE, format!("bytes={start}-")) } else { request };
+        Reply::to(self.session, move || send(request))
     }
 
     fn persist<T>(&self, attempt: impl FnMut() -> Result<T, Failure>) -> Result<T> {
         persist(self.session, &self.host, &self.name, attempt)
+    }
+}
+
+fn open(path: &Path) -> Result<(Head, File), Failure> {
+    match File::open(path) {
+        Ok(file) => {
+            Ok((Head { start: Some(0), length: file.metadata().ok().map(|found| found.len()) }, file))
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => Err(Failure::Missing),
+        Err(error) => Err(Error::file("read", path)(error).into()),
     }
 }
 

@@ -36,7 +36,8 @@ fn skopeo(session: &Session<'_>, image: &str, copy: Option<(&OsStr, &Path)>) -> 
     task.show(Progress::Text(if copy.is_some() { "downloading" } else { "asking its registry" }));
     let attempt = |is_anonymous: bool| {
         let mut command = as_owner(session, "skopeo");
-        let (timeout, side) = if copy.is_some() { ("30m", "--src-") } else { ("30s", "--") };
+        // skopeo tries to connect for 30 s, and twice if it may do without TLS. Only a longer limit tells that from a silent registry.
+        let (timeout, side) = if copy.is_some() { ("30m", "--src-") } else { ("70s", "--") };
         command.args(["--insecure-policy", "--override-arch", "amd64", "--command-timeout", timeout]);
         match copy {
             // skopeo's own retries keep the layers that it has.
@@ -90,13 +91,23 @@ fn locate(session: &Session<'_>, image: &str) -> Result<(String, bool)> {
 fn classify(message: &str) -> Failure {
     let lower = message.to_lowercase();
     let says = |words: &[&str]| words.iter().any(|word| lower.contains(word));
-    let cause = message.rsplit(": ").next().unwrap_or(message).trim_end_matches(['"', '\\']).to_owned();
-    if says(&["no space left", "permission denied", "setpriv:"]) {
+    let cause = message.rsplit(": ").next().unwrap_or(message).trim_end_matches(['"', '\\', ',', ' ']);
+    let cause = if cause.parse::<u16>().is_ok() { format!("HTTP status {cause}") } else { cause.to_owned() };
+    // The file with the logins can be one that this user may not read.
+    if says(&["getting credentials", "getting username and password"]) {
+        Failure::Refused(cause)
+    } else if says(&["no space left", "read-only file system", "setpriv:"])
+        || says(&["permission denied"]) && !says(&["dial tcp"])
+    {
         Failure::Local(Error::Program { program: "skopeo".to_owned(), message: message.to_owned() })
     } else if says(&["toomanyrequests", "too many requests"]) {
         Failure::Busy("too many requests".to_owned(), None)
+    } else if says(&["proxy authentication required"]) {
+        Failure::Denied(cause)
     } else if says(&["dial tcp: lookup "]) {
         Failure::UnknownName
+    } else if says(&["dial tcp"]) {
+        Failure::NoConnection(cause)
     } else if says(&["manifest unknown", "name unknown", "404 (not found)", "statuscode: 404"]) {
         Failure::Missing
     } else if says(&[
@@ -104,11 +115,16 @@ fn classify(message: &str) -> Failure {
         "authentication required",
         "invalid username/password",
         "denied",
-        "getting credentials",
-        "getting username and password",
+        "403 (forbidden)",
+        "403 forbidden",
+        "statuscode: 403",
     ]) {
         Failure::Refused(cause)
-    } else if says(&["pinging container registry"]) && says(&[": get \\\""]) {
+    } else if says(&["pinging container registry"])
+        && says(&[": get \\\"", ": get \""])
+        && !says(&["deadline exceeded"])
+    {
+        // A proxy or a firewall is in the way, or the certificate is wrong.
         Failure::NoConnection(cause)
     } else {
         Failure::Busy(cause, None)

@@ -4,4 +4,5 @@ mod client;
 pub(crate) mod conda;
 pub(crate) mod files;
 pub(crate) mod images;
+mod reply;
 mod retry;

@@ -55,6 +55,8 @@ pub(super) fn persist<T>(
         session.hosts.record(host, Experience::Unreachable(cause));
         error
     };
+    // Seven charts come from one server, and the installer waits for them. Only the first may spend minutes on an outage.
+    let mut attempts = if session.hosts.experience(host) == Some(Experience::Fails) { 1 } else { ATTEMPTS };
     let mut failures = 0;
     loop {
         session.go_on()?;
@@ -66,7 +68,8 @@ pub(super) fn persist<T>(
             session.hosts.record(host, Experience::Answers);
         }
         // If a server has answered before, the network has only a hiccup.
-        let is_unknown = session.hosts.experience(host) != Some(Experience::Answers);
+        let is_unknown =
+            !matches!(session.hosts.experience(host), Some(Experience::Answers | Experience::Fails));
         failures += 1;
         let (cause, wish) = match result {
             Ok(value) => return Ok(value),
@@ -79,7 +82,7 @@ pub(super) fn persist<T>(
                 return Err(Error::Denied { what: what.to_owned(), host: host.to_owned(), cause });
             }
             Err(Failure::Interrupted) => {
-                failures = 0;
+                (attempts, failures) = (ATTEMPTS, 0);
                 continue;
             }
             Err(Failure::UnknownName) if is_unknown => {
@@ -94,7 +97,10 @@ pub(super) fn persist<T>(
         };
         let pause =
             (session.settings.patience.first_pause * 2_u32.pow(failures - 1)).max(wish.unwrap_or_default());
-        let outage = |cause| Error::Outage { what: what.to_owned(), host: host.to_owned(), cause };
+        let outage = |cause| {
+            session.hosts.record(host, Experience::Fails);
+            Error::Outage { what: what.to_owned(), host: host.to_owned(), cause }
+        };
         if pause > LONGEST_PAUSE {
             return Err(outage(format!(
                 "{cause}, and it asks to wait for {} min",
@@ -103,6 +109,9 @@ pub(super) fn persist<T>(
         }
         if failures >= ATTEMPTS {
             return Err(outage(format!("{ATTEMPTS} attempts failed, the last with: {cause}")));
+        }
+        if failures >= attempts {
+            return Err(outage(format!("it still fails, now with: {cause}")));
         }
         session.reporter.step(&format!("{what} from {host}: {cause}; trying again in {} s", pause.as_secs()));
         session.pause(pause)?;
