@@ -100,7 +100,7 @@ impl ClusterWatcher {
 
     async fn wait_until_expired(&self) {
         loop {
-            self.clock.sleep(PROBE_PERIOD).await;
+            futures::future::select(self.clock.sleep(PROBE_PERIOD), pin!(self.resync.notified())).await;
             loop {
                 let probe = self.probe().await;
                 if !probe.state_valid {
@@ -170,6 +170,7 @@ impl ClusterWatcher {
     ) where
         K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
     {
+        let mut has_failed = false;
         loop {
             let follow = async {
                 let mut listed = BTreeMap::new();
@@ -180,6 +181,10 @@ impl ClusterWatcher {
                 let version = Box::pin(selection.list(&self.connection, add)).await?;
                 let changed = map(&mut self.lock()).set(listed);
                 self.updated(changed);
+                // The API server may have restarted, and an upgrade or its rollback then gives it another version.
+                if has_failed {
+                    self.resync.notify_one();
+                }
                 let edit = |object, exists| {
                     let (key, value) = read(object);
                     let changed = map(&mut self.lock()).edit((key, value.filter(|_| exists)));
@@ -188,6 +193,7 @@ impl ClusterWatcher {
                 selection.watch(&self.connection, version, edit).await
             };
             let Err(error) = follow.await.map_err(|error| api_message(&error));
+            has_failed = true;
             tracing::debug!(cluster = %self.key, error, "watch of the child cluster failed, restarting");
             let now = self.clock.now();
             map(&mut self.lock()).fail(now, error);
@@ -263,6 +269,7 @@ mod tests {
     use seedbed_planner::Observed;
     use seedbed_workloads::unready;
     use serde_json::{Value, json};
+    use tokio::sync::watch;
 
     use super::state::OUTAGE_GRACE_PERIOD;
     use super::*;
@@ -307,7 +314,7 @@ mod tests {
         assert!(tracked.set(1), "the recovery is a change");
     }
 
-    fn respond(request: &ReceivedRequest) -> Option<(u16, Value)> {
+    fn respond(request: &ReceivedRequest, version: &str) -> Option<(u16, Value)> {
         let list = |kind: &str, items: Value| {
             Some((
                 200,
@@ -321,7 +328,7 @@ mod tests {
             "/version" => Some((
                 200,
                 json!({
-                    "major": "1", "minor": "35", "gitVersion": "v1.35.4", "gitCommit": "", "gitTreeState": "",
+                    "major": "1", "minor": "35", "gitVersion": version, "gitCommit": "", "gitTreeState": "",
                     "buildDate": "", "goVersion": "", "compiler": "", "platform": "",
                 }),
             )),
@@ -340,6 +347,8 @@ mod tests {
     /// Controls an API server and the watcher that observes it.
     struct Fixture {
         is_up: Arc<AtomicBool>,
+        /// A change restarts the API server, which ends all watches.
+        version: watch::Sender<&'static str>,
         state: Arc<Mutex<WatchState>>,
         resync: Arc<Notify>,
         triggers: Broadcaster<ClusterKey>,
@@ -350,20 +359,25 @@ mod tests {
         fn start() -> Self {
             let is_up = Arc::new(AtomicBool::new(false));
             let responds = is_up.clone();
+            let (version, served) = watch::channel("v1.35.4");
             let client = client(move |request| {
                 let is_up = responds.load(Ordering::SeqCst);
+                let mut served = served.clone();
+                let version = *served.borrow_and_update();
                 async move {
                     if !is_up {
                         return error_response(503, "ServiceUnavailable", "not up");
                     }
-                    match respond(&request) {
-                        Some(response) => response,
-                        None => std::future::pending().await,
+                    if let Some(response) = respond(&request, version) {
+                        return response;
                     }
+                    served.changed().await.unwrap();
+                    error_response(503, "ServiceUnavailable", "restarting")
                 }
             });
             let fixture = Self {
                 is_up,
+                version,
                 state: Arc::new(Mutex::new(WatchState::default())),
                 resync: Arc::new(Notify::new()),
                 triggers: Broadcaster::default(),
@@ -465,6 +479,16 @@ mod tests {
         fixture.set_up(true);
         tokio::time::sleep(Duration::from_secs(5)).await;
         assert_eq!(fixture.cached().nodes.known().map(Vec::len), Some(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn version_is_read_again_after_a_restart() {
+        let fixture = Fixture::start();
+        fixture.set_up(true);
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        fixture.version.send("v1.34.3").unwrap();
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert_eq!(fixture.cached().api_version, Observed::Known("v1.34.3".into()));
     }
 
     #[tokio::test(start_paused = true)]
