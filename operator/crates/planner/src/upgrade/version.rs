@@ -6,7 +6,7 @@ use std::fmt;
 pub const MAX_KUBELET_SKEW: u32 = 3;
 
 /// The newest minor version of Kubernetes 1 with which clusters were created, upgraded and rolled back.
-pub const NEWEST_TESTED_MINOR: u32 = 36;
+pub const NEWEST_TESTED_MINOR: u32 = 37;
 
 /// Returns a warning if this minor version of Kubernetes 1 is newer than any that was tested. Most releases need no change of
 /// Seedbed, so none is refused.
