@@ -75,6 +75,8 @@ impl LatencyProfile {
         }
         let error = match (&call.boundary, rng.below(5)) {
             (Boundary::Host(_), 0) if call.host_verb != Some(Verb::AgentCommand) => InjectedError::Status(0),
+            // An unresponsive agent, which may have executed the command.
+            (Boundary::Host(_), 0) => InjectedError::Status(503),
             (Boundary::Host(_), _) | (_, 0) => InjectedError::Unreachable,
             (_, 1) => InjectedError::Status(500),
             (_, 2) => InjectedError::Status(429),
