@@ -90,11 +90,12 @@ fn every_effect_is_reached_by_a_scenario() {
 }
 
 macro_rules! matrix {
-    ($($test:ident: $scenario:ident;)+) => {
+    ($($(#[$attribute:meta])? $test:ident: $scenario:ident;)+) => {
         /// All scenarios. Each effect is tested in the first scenario that reaches it.
         const SCENARIOS: &[Scenario] = &[$(scenarios::$scenario),+];
 
         $(#[test]
+        $(#[$attribute])?
         fn $test() {
             crash_at_every_point(&scenarios::$scenario);
         })+
@@ -116,16 +117,28 @@ matrix! {
     delete_orphaned_node: ORPHANED_NODE;
     delete_orphaned_host_resources: ORPHANED_RESOURCES;
     install_and_remove_addon: ADDONS;
+    #[ignore = "slow: make simulation-test runs it"]
     scale_control_plane: CONTROL_PLANES;
+    #[ignore = "slow: make simulation-test runs it"]
     recover_etcd: LOST_QUORUM;
+    #[ignore = "slow: make simulation-test runs it"]
     replace_unhealthy_machine: UNHEALTHY_MACHINE;
+    #[ignore = "slow: make simulation-test runs it"]
     stop_disconnect_and_restart_machine: OUTAGES;
+    #[ignore = "slow: make simulation-test runs it"]
     update_machines_in_place: IN_PLACE;
+    #[ignore = "slow: make simulation-test runs it"]
     approve_serving_certificate: SERVING_CERTIFICATE;
+    #[ignore = "slow: make simulation-test runs it"]
     upgrade_cluster: UPGRADE;
+    #[ignore = "slow: make simulation-test runs it"]
     revert_version_change: REVERTED_VERSION;
+    #[ignore = "slow: make simulation-test runs it"]
     revert_to_disk_snapshot: DAMAGED_SNAPSHOT;
+    #[ignore = "slow: make simulation-test runs it"]
     restore_and_clone_snapshot: SNAPSHOT;
+    #[ignore = "slow: make simulation-test runs it"]
     keep_snapshot_of_upgrade: KEPT_SNAPSHOT;
+    #[ignore = "slow: make simulation-test runs it"]
     change_settings: SETTINGS;
 }

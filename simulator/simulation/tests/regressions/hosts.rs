@@ -132,6 +132,7 @@ const LASTING: [Disturbance; 10] = [
 ];
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: make simulation-test runs it"]
 async fn permanent_faults_cause_no_repeated_writes() {
     let mut failures = Vec::new();
     for (what, disturb) in LASTING {

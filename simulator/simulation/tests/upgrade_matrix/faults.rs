@@ -86,7 +86,7 @@ fn upgrade_completes_despite_a_fault(#[case] phase: &str, #[case] fault: Fault) 
 }
 
 #[rstest]
-#[ignore = "exhaustive: make simulation-test runs it"]
+#[ignore = "slow: make simulation-test runs it"]
 fn upgrade_completes_despite_faults(
     #[values("Snapshot", "Preload", "ControlPlane", "Soak", "Commit", "Nodes", "Addons", "Verify")]
     phase: &str,
