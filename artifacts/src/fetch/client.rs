@@ -9,7 +9,7 @@ use reqwest::{
     header::{CONTENT_RANGE, RETRY_AFTER},
 };
 
-use super::{reply::Head, retry::Failure};
+use super::retry::Failure;
 use crate::{
     error::{Error, Result},
     session::Session,
@@ -18,6 +18,12 @@ use crate::{
 
 /// How hyper-util words a 407 to the request for a tunnel. It does not export the type of that error.
 const PROXY_WANTS_PASSWORD: &str = "proxy authorization required";
+
+pub(super) struct Head {
+    /// Where in the file the body starts, if it is a part of the file at all.
+    pub(super) start: Option<u64>,
+    pub(super) length: Option<u64>,
+}
 
 #[derive(Debug, thiserror::Error)]
 #[error("the name does not resolve")]

@@ -9,8 +9,8 @@ use std::{
 use reqwest::{Method, Url, header::RANGE};
 
 use super::{
-    client::{self, send},
-    reply::{Head, Reply},
+    client::{self, Head, send},
+    reply::Reply,
     retry::{Failure, persist},
 };
 use crate::{

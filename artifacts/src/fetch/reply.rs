@@ -6,17 +6,14 @@ use std::{
     thread,
 };
 
-use super::{client::cause_of, retry::Failure};
+use super::{
+    client::{Head, cause_of},
+    retry::Failure,
+};
 use crate::session::{POLL_INTERVAL, Session};
 
 /// How many pieces of the body may wait for the disk.
 const BACKLOG: usize = 16;
-
-pub(super) struct Head {
-    /// Where in the file the body starts, if it is a part of the file at all.
-    pub(super) start: Option<u64>,
-    pub(super) length: Option<u64>,
-}
 
 pub(super) struct Reply<'a> {
     session: &'a Session<'a>,
