@@ -116,7 +116,9 @@ launch() {
 follow() {
   local status=0 log
   log=$(log_of "$1")
-  tail --lines +1 --pid "${supervisors[$1]}" --sleep-interval 0.1 --follow "$log"
+  # bash would not react to a signal while a program runs in the foreground.
+  tail --lines +1 --pid "${supervisors[$1]}" --sleep-interval 0.1 --follow "$log" &
+  wait $!
   wait "${supervisors[$1]}" || status=$?
   unset 'supervisors[$1]'
   # sudo can take the terminal, and then only its command gets Ctrl-C.
