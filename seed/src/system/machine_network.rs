@@ -1,12 +1,22 @@
 //! What this machine needs to reach registries: its HTTP proxy and its own certificate authorities. Clusters need both to
 //! pull images.
 
-use std::{collections::BTreeMap, env, fs, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env, fs,
+    path::Path,
+};
 
 use serde_json::{Value, json};
 
 /// The directory for certificate authorities that an administrator adds to a Debian system.
 const LOCAL_CA_DIR: &str = "/usr/local/share/ca-certificates";
+/// The public authorities of a Debian system. Guests have them too.
+const PUBLIC_CA_DIR: &str = "/usr/share/ca-certificates/mozilla";
+/// The limits of the field `trustedCAs`.
+const MAX_ENTRIES: usize = 32;
+const MAX_ENTRY_BYTES: usize = 65536;
+const END: &str = "-----END CERTIFICATE-----";
 
 /// Returns the proxy variables of the user's environment, in capital letters. A proxy with a password is left out, because
 /// the variables are written to files and objects that others can read. One on the loopback interface is left out, because
@@ -52,15 +62,42 @@ pub(crate) fn proxy() -> Option<Value> {
 
 /// Returns the field `containerd.trustedCAs` of a `HypervisorHost`: the authorities that were added to this machine.
 pub(crate) fn trusted_cas() -> Vec<Value> {
+    let authorities = within_limits(authorities_in(LOCAL_CA_DIR), || authorities_in(PUBLIC_CA_DIR));
+    authorities.into_iter().map(|(name, pem)| json!({"name": name, "pem": pem})).collect()
+}
+
+/// Certificates in PEM format, by the name of their file.
+type Authorities = BTreeMap<String, String>;
+
+/// Regroups the certificates if there are too many files or one is too large. Some companies add a whole bundle, which repeats the
+/// public authorities.
+fn within_limits(files: Authorities, public: impl FnOnce() -> Authorities) -> Authorities {
+    if files.len() <= MAX_ENTRIES && files.values().all(|pem| pem.len() <= MAX_ENTRY_BYTES) {
+        return files;
+    }
+    let without_breaks = |pem: &str| pem.split_whitespace().collect::<String>();
+    let mut known: BTreeSet<String> = public().values().map(|pem| without_breaks(pem)).collect();
+    let certificates = files.values().flat_map(|pem| pem.split_inclusive(END)).filter_map(certificates_in);
+    let mut groups: Vec<String> = Vec::new();
+    for certificate in certificates.filter(|pem| known.insert(without_breaks(pem))) {
+        match groups.last_mut().filter(|group| group.len() + certificate.len() < MAX_ENTRY_BYTES) {
+            Some(group) => group.extend(["\n", certificate]),
+            None => groups.push(certificate.to_owned()),
+        }
+    }
+    groups.into_iter().zip(1..).map(|(pem, number)| (format!("host-{number}"), pem)).collect()
+}
+
+fn authorities_in(dir: &str) -> Authorities {
     let mut authorities = BTreeMap::new();
-    for entry in fs::read_dir(LOCAL_CA_DIR).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         let path = entry.path();
         let text = fs::read_to_string(&path).unwrap_or_default();
         if let (Some(name), Some(pem)) = (name_of(&path), certificates_in(&text)) {
             authorities.insert(name, pem.to_owned());
         }
     }
-    authorities.into_iter().map(|(name, pem)| json!({"name": name, "pem": pem})).collect()
+    authorities
 }
 
 /// Returns a name that the API accepts. `update-ca-certificates` ignores files with another extension.
@@ -74,7 +111,6 @@ fn name_of(path: &Path) -> Option<String> {
 
 /// Returns the part of a PEM file with the certificates. Some files have comments around them.
 fn certificates_in(text: &str) -> Option<&str> {
-    const END: &str = "-----END CERTIFICATE-----";
     let start = text.find("-----BEGIN CERTIFICATE-----")?;
     let end = text.rfind(END)? + END.len();
     text.get(start..end)
@@ -101,6 +137,24 @@ mod tests {
             ["http://me:secret@proxy.example:3128", "http://127.0.0.1:3128", "http://localhost", ""]
         {
             assert!(variables(unusable).is_empty(), "{unusable}");
+        }
+    }
+
+    #[test]
+    fn many_authorities_fit_into_the_api() {
+        let pem = |number: usize| format!("-----BEGIN CERTIFICATE-----\n{number:01500}\n{END}");
+        let files =
+            |count| (0..count).map(|number| (format!("ca-{number}"), pem(number))).collect::<Authorities>();
+        assert_eq!(within_limits(files(32), || files(5)), files(32));
+        let bundle = (0..150).map(pem).collect::<Vec<_>>().join("\n# comment\n");
+        for added in
+            [files(150), Authorities::from([("all".to_owned(), bundle), ("again".to_owned(), pem(70))])]
+        {
+            let fitted = within_limits(added, || files(50));
+            assert!(fitted.len() <= MAX_ENTRIES && fitted.values().all(|pem| pem.len() <= MAX_ENTRY_BYTES));
+            let all = fitted.into_values().collect::<String>();
+            assert_eq!(all.matches(END).count(), 100);
+            assert!((50..150).all(|number| all.contains(&pem(number))));
         }
     }
 
