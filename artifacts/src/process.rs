@@ -114,6 +114,15 @@ pub(crate) fn output(session: &Session<'_>, name: &str, command: &mut Command) -
     Ok(Output { status, stdout, stderr })
 }
 
+/// Returns what a program prints, or fails with its last error message.
+pub(crate) fn printed_by(session: &Session<'_>, name: &str, command: &mut Command) -> Result<String> {
+    let output = output(session, name, command)?;
+    if !output.status.success() {
+        return Err(Error::Program { program: name.to_owned(), message: last_words(&output) });
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
 /// Returns the last line of a program's error output, which usually has the cause.
 pub(crate) fn last_words(output: &Output) -> String {
     let errors = String::from_utf8_lossy(&output.stderr);

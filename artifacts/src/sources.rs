@@ -2,10 +2,13 @@
 //!
 //! The cache remembers the source that succeeded, so that later runs need no network, and a release does not change with the network.
 
-use std::{fs, path::PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use crate::{
-    cache,
+    cache::{self, Entry},
     error::{Error, Result},
     session::Session,
     settings::Source,
@@ -26,6 +29,16 @@ impl<'a> Offer<'a> {
         take: impl Fn() -> Result<PathBuf> + 'a,
     ) -> Self {
         Self { source, check: Box::new(check), take: Box::new(take) }
+    }
+
+    /// Returns the offer of a download into `entry`. The server is not asked for an entry that exists.
+    pub(crate) fn official(
+        entry: &'a Entry<'a>,
+        probe: impl Fn() -> Result<()> + 'a,
+        fill: impl Fn(&Path, &Path) -> Result<()> + 'a,
+    ) -> Self {
+        let check = move || if entry.exists() { Ok(()) } else { probe() };
+        Self::new(Source::Official, check, move || entry.get(&fill))
     }
 
     /// Returns the offer of a build that needs Go.

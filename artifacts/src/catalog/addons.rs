@@ -104,9 +104,7 @@ pub fn addon_images(session: &Session<'_>, addon: Addon) -> Result<PathBuf> {
     let digests = cache::digest(images::PINNED_DIGESTS.as_bytes());
     let inputs = format!("{} {} {RECIPE} {digests}", images.join(" "), pinned("GUEST_SUITE")?);
     let entry = Entry::new(session, &format!("download-{name}-{version}"), &inputs);
-    let probe = || {
-        images.iter().take(usize::from(!entry.exists())).try_for_each(|image| images::probe(session, image))
-    };
+    let probe = || images.first().map_or(Ok(()), |image| images::probe(session, image));
     let build = |programs: &Path| {
         // Only this part needs root.
         kube_proxy_base(session)?;
@@ -117,9 +115,8 @@ pub fn addon_images(session: &Session<'_>, addon: Addon) -> Result<PathBuf> {
             [name.as_ref(), programs.as_os_str()].into_iter().chain(images.iter().map(OsStr::new));
         compile(session, "addon-build", &arguments.collect::<Vec<_>>())
     };
-    let mut offers = vec![Offer::new(Source::Official, probe, || {
-        entry.get(|folder, scratch| download(session, &images, folder, scratch))
-    })];
+    let mut offers =
+        vec![Offer::official(&entry, probe, |folder, scratch| download(session, &images, folder, scratch))];
     if addon == Addon::Traefik {
         let packages = Packages { session, version, wanted: &["traefik:traefik"] };
         offers.push(Offer::new(

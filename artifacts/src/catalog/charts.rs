@@ -13,7 +13,6 @@ use crate::{
     pins::pinned,
     process::compile,
     session::Session,
-    settings::Source,
     sources::{Offer, provide_quietly},
 };
 
@@ -72,11 +71,7 @@ pub fn chart(session: &Session<'_>, name: &str) -> Result<PathBuf> {
         chart.verify(folder)
     };
     let offers = [
-        Offer::new(
-            Source::Official,
-            || if entry.exists() { Ok(()) } else { remote()?.probe() },
-            || entry.get(download),
-        ),
+        Offer::official(&entry, || remote()?.probe(), download),
         Offer::build(session, || entry.get(copy_from_module)),
     ];
     provide_quietly(session, &label, version, &offers)

@@ -12,7 +12,7 @@ use crate::{
     cache::Entry,
     error::{Error, Result},
     fetch::files::Remote,
-    process::{as_owner, last_words, output},
+    process::{as_owner, last_words, printed_by},
     progress::Progress,
     session::Session,
 };
@@ -72,11 +72,9 @@ fn without_password(pack: &str) -> String {
 
 /// Returns the path, size and time of a file. Existing entries are named after this exact text, with its local time zone.
 fn identity(session: &Session<'_>, file: &Path) -> Result<String> {
-    let output = output(session, "stat", as_owner(session, "stat").args(["--format", "%n %s %y"]).arg(file))?;
-    if !output.status.success() {
-        return Err(Error::Program { program: "stat".to_owned(), message: last_words(&output) });
-    }
-    Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
+    let printed =
+        printed_by(session, "stat", as_owner(session, "stat").args(["--format", "%n %s %y"]).arg(file))?;
+    Ok(printed.trim_end().to_owned())
 }
 
 fn extract(session: &Session<'_>, shown: &str, file: &Path, folder: &Path) -> Result<()> {

@@ -1,6 +1,6 @@
 //! The programs whose official releases are archives with a checksum.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::{
     archive,
@@ -10,7 +10,6 @@ use crate::{
     pins::require_version,
     process::compile,
     session::Session,
-    settings::Source,
     sources::{Offer, provide},
 };
 
@@ -54,15 +53,18 @@ impl Program {
     pub fn get(self, session: &Session<'_>, version: &str) -> Result<PathBuf> {
         require_version(version)?;
         let archive = self.archive(version);
-        let check = || {
-            archive.check(session).map_err(|error| match (self, error) {
+        let entry = archive.entry(session);
+        let probe = || {
+            archive.probe(session).map_err(|error| match (self, error) {
                 (Self::Registry, Error::Unavailable(reason)) => Error::Unavailable(format!(
                     "{reason}; install the package docker-registry or docker-distribution instead"
                 )),
                 (_, error) => error,
             })
         };
-        let mut offers = vec![Offer::new(Source::Official, check, || archive.take(session))];
+        let mut offers = vec![Offer::official(&entry, probe, |folder, scratch| {
+            archive.download(session, folder, scratch)
+        })];
         offers.extend(self.packages().map(|wanted| Packages { session, version, wanted }.offer()));
         if self != Self::Registry {
             offers.push(Offer::build(session, || self.build(session, version)));
@@ -213,7 +215,8 @@ pub fn official_archive(
     checksums: &str,
     paths: &[String],
 ) -> Result<PathBuf> {
-    Archive { url: url.to_owned(), checksums: checksums.to_owned(), paths: paths.to_vec() }.take(session)
+    let archive = Archive { url: url.to_owned(), checksums: checksums.to_owned(), paths: paths.to_vec() };
+    archive.entry(session).get(|folder, scratch| archive.download(session, folder, scratch))
 }
 
 impl Archive {
@@ -229,16 +232,13 @@ impl Archive {
         )
     }
 
-    fn check(&self, session: &Session<'_>) -> Result<()> {
-        if self.entry(session).exists() { Ok(()) } else { Remote::official(session, &self.url)?.probe() }
+    fn probe(&self, session: &Session<'_>) -> Result<()> {
+        Remote::official(session, &self.url)?.probe()
     }
 
-    fn take(&self, session: &Session<'_>) -> Result<PathBuf> {
-        self.entry(session).get(|entry, scratch| {
-            let (remote, file) = (Remote::official(session, &self.url)?, scratch.join("archive"));
-            remote
-                .download(&remote.published_digest(&Remote::official(session, &self.checksums)?)?, &file)?;
-            archive::programs(session, &remote.name, &file, &self.paths, &entry.join("bin"))
-        })
+    fn download(&self, session: &Session<'_>, folder: &Path, scratch: &Path) -> Result<()> {
+        let (remote, file) = (Remote::official(session, &self.url)?, scratch.join("archive"));
+        remote.download_listed_in(&Remote::official(session, &self.checksums)?, &file)?;
+        archive::programs(session, &remote.name, &file, &self.paths, &folder.join("bin"))
     }
 }

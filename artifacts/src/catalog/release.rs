@@ -13,9 +13,8 @@ use crate::{
     error::{Error, Result},
     fetch::{files::Remote, images},
     pins::{pinned, require_version},
-    process::{self, as_owner, assemble, compile, last_words},
+    process::{as_owner, assemble, compile, printed_by},
     session::Session,
-    settings::Source,
     sources::{Offer, provide},
 };
 
@@ -108,15 +107,8 @@ fn components(session: &Session<'_>, version: &str) -> Result<Components> {
 
 fn images_of_kubeadm(session: &Session<'_>, kubernetes: &Path, version: &str) -> Result<String> {
     let mut kubeadm = as_owner(session, kubernetes.join("bin/kubeadm"));
-    let output = process::output(
-        session,
-        "kubeadm",
-        kubeadm.args(["config", "images", "list", "--kubernetes-version", version]),
-    )?;
-    if !output.status.success() {
-        return Err(Error::Program { program: format!("kubeadm {version}"), message: last_words(&output) });
-    }
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    kubeadm.args(["config", "images", "list", "--kubernetes-version", version]);
+    printed_by(session, &format!("kubeadm {version}"), &mut kubeadm)
 }
 
 fn tag_of<'a>(images: &'a str, name: &str) -> Result<&'a str> {
@@ -151,11 +143,7 @@ fn pause(session: &Session<'_>, kubernetes: &str, version: &str) -> Result<PathB
         archive::make_executable(&program)
     };
     let offers = [
-        Offer::new(
-            Source::Official,
-            || if entry.exists() { Ok(()) } else { images::probe(session, &image) },
-            || entry.get(extract),
-        ),
+        Offer::official(&entry, || images::probe(session, &image), extract),
         Offer::build(session, || compile(session, "pause", &[kubernetes, version])),
     ];
     provide(session, "pause", version, &offers)

@@ -10,7 +10,6 @@ use crate::{
     fetch::{conda::Packages, files::Remote},
     pins::pinned,
     session::Session,
-    settings::Source,
     sources::{Offer, provide},
 };
 
@@ -28,15 +27,11 @@ pub fn argocd(session: &Session<'_>) -> Result<PathBuf> {
     let download = |folder: &Path, _: &Path| {
         let (remote, program) = (file("argocd-linux-amd64")?, folder.join("bin/argocd"));
         cache::create_dir(&folder.join("bin"))?;
-        remote.download(&remote.published_digest(&file("cli_checksums.txt")?)?, &program)?;
+        remote.download_listed_in(&file("cli_checksums.txt")?, &program)?;
         archive::make_executable(&program)
     };
     let offers = [
-        Offer::new(
-            Source::Official,
-            || if entry.exists() { Ok(()) } else { file("argocd-linux-amd64")?.probe() },
-            || entry.get(download),
-        ),
+        Offer::official(&entry, || file("argocd-linux-amd64")?.probe(), download),
         // This build lacks the web page.
         Packages { session, version, wanted: &["argocd-cli:argocd"] }.offer(),
     ];
@@ -64,16 +59,13 @@ pub fn grafana(session: &Session<'_>) -> Result<PathBuf> {
     let download = |folder: &Path, scratch: &Path| {
         let (remote, file, files) =
             (Remote::official(session, &url)?, scratch.join("archive"), scratch.join("files"));
-        remote.download(
-            &remote.published_digest(&Remote::official(session, &format!("{url}.sha256"))?)?,
-            &file,
-        )?;
+        remote.download_listed_in(&Remote::official(session, &format!("{url}.sha256"))?, &file)?;
         archive::all(archive::decompressed(&file)?, &files)
             .map_err(archive::failure(&remote.name, "a complete tar archive"))?;
         let home = cache::children(&files)?.into_iter().find(|home| home.join("bin/grafana").is_file());
         let home = home.ok_or_else(|| Error::unexpected(&remote.name, "no bin/grafana", "that program"))?;
         std::fs::rename(&home, folder).map_err(Error::file("move", &home))
     };
-    let probe = || if entry.exists() { Ok(()) } else { Remote::official(session, &url)?.probe() };
-    provide(session, "grafana", version, &[Offer::new(Source::Official, probe, || entry.get(download))])
+    let probe = || Remote::official(session, &url)?.probe();
+    provide(session, "grafana", version, &[Offer::official(&entry, probe, download)])
 }

@@ -79,6 +79,11 @@ impl<'a> Remote<'a> {
         })
     }
 
+    /// Downloads the file, and compares it with its SHA-256 in a file of checksums.
+    pub(crate) fn download_listed_in(&self, checksums: &Self, to: &Path) -> Result<()> {
+        self.download(&self.published_digest(checksums)?, to)
+    }
+
     /// Returns the SHA-256 that a file of checksums has for this file.
     pub(crate) fn published_digest(&self, checksums: &Self) -> Result<String> {
         let missing = |cause| Error::NoChecksum { what: self.name.clone(), cause };
