@@ -40,8 +40,8 @@ pub struct HttpProxy {
     /// addresses and names of the cluster itself, never use the proxy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
-        length(max = 64),
-        inner(length(min = 1, max = 253), regex(pattern = r"^[-A-Za-z0-9.*:/\[\]]+$"))
+        length(max = 512),
+        inner(length(min = 1, max = 253), regex(pattern = r"^[-A-Za-z0-9.*:/\[\]_]+$"))
     )]
     pub no_proxy: Vec<String>,
 }

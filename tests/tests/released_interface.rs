@@ -88,6 +88,12 @@ fn restates(rule: &Value, pattern: &Value) -> bool {
     }
 }
 
+/// Returns the stricter rule that lacks the underscore, if the rule only lists allowed characters and ends with that one.
+fn without_underscore(rule: &Value) -> Option<Value> {
+    let allowed = rule.as_str()?.strip_prefix("self.matches(r'^[-")?.strip_suffix("_]+$')")?;
+    Some(format!("self.matches(r'^[-{allowed}]+$')").into())
+}
+
 /// Returns true if the rule is the old one with further alternatives.
 fn loosens(rule: &Value, old: &Value) -> bool {
     rule.as_str().unwrap().ends_with(&format!(" || {}", old.as_str().unwrap()))
@@ -136,6 +142,10 @@ fn breaks(path: &str, released: &Value, today: &Value) -> Vec<String> {
             "x-kubernetes-validations" => entries(&rules(new)).all(|rule| {
                 entries(&rules(old)).any(|old| old == rule || loosens(rule, old))
                     || restates(rule, &released["pattern"])
+                    || without_underscore(rule).is_some_and(|narrower| {
+                        entries(&rules(old)).any(|old| *old == narrower)
+                            || restates(&narrower, &released["pattern"])
+                    })
                     || needs_new_field(rule, &released["properties"])
             }),
             "enum" => new.is_null() || (!old.is_null() && is_subset(old, new)),

@@ -364,8 +364,8 @@ spec:
                           type: string
                           x-kubernetes-validations:
                           - message: must be one host, domain or IP range, such as .corp.example or 10.0.0.0/8
-                            rule: self.matches(r'^[-A-Za-z0-9.*:/\[\]]+$')
-                        maxItems: 64
+                            rule: self.matches(r'^[-A-Za-z0-9.*:/\[\]_]+$')
+                        maxItems: 512
                         type: array
                     type: object
                     x-kubernetes-validations:

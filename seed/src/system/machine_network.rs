@@ -50,14 +50,21 @@ fn usable_proxy(read: impl Fn(&str) -> Option<String>) -> BTreeMap<String, Strin
 pub(crate) fn proxy() -> Option<Value> {
     let variables = proxy_variables();
     let no_proxy = variables.get("NO_PROXY").map(String::as_str).unwrap_or_default();
-    let no_proxy: Vec<_> = no_proxy.split(',').map(str::trim).filter(|host| !host.is_empty()).collect();
-    let mut proxy = json!({"noProxy": no_proxy});
+    let mut proxy = json!({"noProxy": hosts_in(no_proxy)});
     for (field, name) in [("http", "HTTP_PROXY"), ("https", "HTTPS_PROXY")] {
         if let Some(url) = variables.get(name) {
             proxy[field] = json!(url);
         }
     }
     (!variables.is_empty()).then_some(proxy)
+}
+
+/// Returns the entries of `NO_PROXY` that can name a host. Lists that were copied from a browser also have others, such as `<local>`,
+/// which mean nothing to containerd and which the API refuses.
+fn hosts_in(no_proxy: &str) -> Vec<&str> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-.*:/[]_".contains(c);
+    let entries = no_proxy.split(|c: char| c == ',' || c == ';' || c.is_whitespace());
+    entries.filter(|host| !host.is_empty() && host.chars().all(is_allowed)).collect()
 }
 
 /// Returns the field `containerd.trustedCAs` of a `HypervisorHost`: the authorities that were added to this machine.
@@ -138,6 +145,14 @@ mod tests {
         {
             assert!(variables(unusable).is_empty(), "{unusable}");
         }
+    }
+
+    #[test]
+    fn no_proxy_keeps_every_host_and_nothing_else() {
+        assert_eq!(
+            hosts_in("<local>;*.corp.example, build_01 10.0.0.0/8,,[::1]:80"),
+            ["*.corp.example", "build_01", "10.0.0.0/8", "[::1]:80"]
+        );
     }
 
     #[test]
