@@ -1,11 +1,25 @@
 //! Questions about a `ClusterRestore`.
 
 use kube::ResourceExt;
+use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{ClusterRestore, DevMachine, RestoreStage};
 use seedbed_planner::names;
 
-/// Returns how a restore has ended; none before that.
+use crate::resources::conditions::HasConditions;
+
+/// Returns how a restore has ended; none before that. It is stored twice, because `kubectl replace` removes the annotation, and a
+/// backup can lack the status.
 pub fn result(restore: &ClusterRestore) -> Option<&str> {
+    annotated_result(restore).or_else(|| {
+        let succeeded = restore.condition(condition::SUCCEEDED)?;
+        if succeeded.status == "True" {
+            return Some(names::SUCCEEDED);
+        }
+        (succeeded.reason == Reason::RestoreFailed.as_str()).then_some(&succeeded.message)
+    })
+}
+
+pub fn annotated_result(restore: &ClusterRestore) -> Option<&str> {
     restore.annotations().get(names::RESULT_ANNOTATION).map(String::as_str)
 }
 

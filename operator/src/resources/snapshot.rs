@@ -1,5 +1,6 @@
 //! Questions about a `ClusterSnapshot`.
 
+use jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use seedbed_crds::conditions::condition;
 use seedbed_crds::{ClusterSnapshot, Quantity};
@@ -22,8 +23,18 @@ pub fn operation(snapshot: &ClusterSnapshot) -> Option<&str> {
     snapshot.annotations().get(names::OPERATION_ANNOTATION).map(String::as_str)
 }
 
-pub fn was_taken(snapshot: &ClusterSnapshot) -> bool {
+/// Returns when the snapshot was complete. `kubectl replace` removes the annotation, and a backup can lack the status.
+pub fn taken_at(snapshot: &ClusterSnapshot) -> Option<Timestamp> {
+    let annotated = snapshot.annotations().get(names::TAKEN_ANNOTATION).and_then(|text| text.parse().ok());
+    annotated.or_else(|| Some(snapshot.status.as_ref()?.taken_at.as_ref()?.0))
+}
+
+pub fn is_annotated(snapshot: &ClusterSnapshot) -> bool {
     snapshot.annotations().contains_key(names::TAKEN_ANNOTATION)
+}
+
+pub fn was_taken(snapshot: &ClusterSnapshot) -> bool {
+    is_annotated(snapshot) || taken_at(snapshot).is_some()
 }
 
 /// Returns true if the object may use the snapshot. A deletion waits for all that are older than itself, and for no others.

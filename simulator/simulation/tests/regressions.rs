@@ -5,6 +5,8 @@
 
 #[path = "regressions/allocations.rs"]
 mod allocations;
+#[path = "regressions/data_loss.rs"]
+mod data_loss;
 #[path = "regressions/hibernation.rs"]
 mod hibernation;
 #[path = "regressions/hosts.rs"]

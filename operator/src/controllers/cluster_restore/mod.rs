@@ -169,7 +169,7 @@ fn status(
         (None, Decision::Wait(wait)) => wait.into(),
     };
     let mut status = with_summary(restore, &summary, ctx);
-    if observed.has_result {
+    if observed.result.is_some() {
         status.stage = None;
     } else if let Lock::Ours(stage) = observed.lock {
         status.stage = Some(stage);

@@ -66,7 +66,8 @@ pub async fn observe(
     let mut observed = RestoreObservation {
         has_finalizer: finalizer::is_set(restore),
         deleting: restore.metadata.deletion_timestamp.is_some(),
-        has_result: restore::result(restore).is_some(),
+        result: restore::result(restore).map(str::to_owned),
+        is_result_annotated: restore::annotated_result(restore).is_some(),
         lock,
         announced: None,
         cluster_gone: started_on.is_some() && cluster.as_ref().and_then(ResourceExt::uid) != started_on,
@@ -78,7 +79,7 @@ pub async fn observe(
         missing: Vec::new(),
         new: Vec::new(),
     };
-    match cluster.filter(|_| !observed.has_result && !observed.cluster_gone) {
+    match cluster.filter(|_| observed.result.is_none() && !observed.cluster_gone) {
         Some(cluster) => observe_cluster(restore, cluster, &mut observed, &mut scope, ctx).await?,
         None => {
             observed.obstacle = Some(Wait::stalled(

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::Api;
 use kube::runtime::controller::Action;
-use kube::{Api, ResourceExt};
 use observe::Details;
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::quantity::display;
@@ -109,8 +109,9 @@ async fn execute(
             snapshot_secret::create(client, snapshot, &plan()?.contents, &plan()?.keys).await?;
         }
         Effect::RecordCompletion => {
-            let now = ctx.clock.now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-            ctx.writes.annotate(client, snapshot, json!({names::TAKEN_ANNOTATION: now})).await?;
+            let time = snapshot::taken_at(snapshot).unwrap_or_else(|| ctx.clock.now());
+            let time = time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+            ctx.writes.annotate(client, snapshot, json!({names::TAKEN_ANNOTATION: time})).await?;
         }
         Effect::ReleaseLock => lock::release(client, snapshot).await?,
         Effect::DeleteVolumes(volumes) => {
@@ -145,7 +146,6 @@ fn status(
     };
     let stored = details.stored.as_ref();
     let contents = stored.or(details.plan.as_ref().map(|plan| &plan.contents));
-    let taken_at = snapshot.annotations().get(names::TAKEN_ANNOTATION).and_then(|text| text.parse().ok());
     ClusterSnapshotStatus {
         observed_generation: generation,
         conditions: merge_conditions(&old.conditions, summary.conditions(), generation, ctx.clock.now()),
@@ -155,6 +155,6 @@ fn status(
         version: stored.map(|contents| contents.version.clone()).or(old.version),
         machines: stored.and_then(|contents| i32::try_from(contents.machines.len()).ok()).or(old.machines),
         size: details.size_bytes.map(|bytes| display(bytes.next_multiple_of(1 << 20))).or(old.size),
-        taken_at: taken_at.map(Time),
+        taken_at: snapshot::taken_at(snapshot).map(Time),
     }
 }

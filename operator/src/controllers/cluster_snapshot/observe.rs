@@ -40,10 +40,9 @@ pub async fn observe(
 ) -> Result<SnapshotObservation, ReconcileError> {
     // The machines are read after the lock, which keeps them from changing.
     let lock = lock_state(snapshot, ctx).await?;
-    let annotated = snapshot::was_taken(snapshot);
     let state = match (snapshot_secret::load(&ctx.client, snapshot).await?, &snapshot.spec.cluster_ref) {
         (Some((contents, _)), _) => stored(snapshot, contents, details, ctx).await,
-        (None, _) if annotated => State::SecretLost(snapshot_secret::name(snapshot)),
+        (None, _) if snapshot::was_taken(snapshot) => State::SecretLost(snapshot_secret::name(snapshot)),
         (None, None) => {
             let message = "waiting for kubectl seedbed snapshot import; if that has ended, delete the snapshot and import it again";
             State::Blocked(Wait { requeue: RequeueHint::Soon, ..Wait::new(Reason::TakingSnapshot, message) })
@@ -59,7 +58,7 @@ pub async fn observe(
         lock,
         state,
         host_recorded: snapshot::host(snapshot) == host,
-        annotated,
+        annotated: snapshot::is_annotated(snapshot),
     })
 }
 

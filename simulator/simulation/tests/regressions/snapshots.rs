@@ -5,36 +5,36 @@ use seedbed_simulation::objects::{clone, cluster_upgrade, release, restore, snap
 
 use super::*;
 
-fn write(env: &Environment, name: &str) {
+pub(super) fn write(env: &Environment, name: &str) {
     create_in_child(env, "configmaps", "default", json!({"metadata": {"name": name}})).unwrap();
 }
 
-fn has(env: &Environment, name: &str) -> bool {
+pub(super) fn has(env: &Environment, name: &str) -> bool {
     get_in_child(env, "configmaps", "default", name).is_some()
 }
 
-fn machines(env: &Environment, field: &str) -> Vec<Value> {
+pub(super) fn machines(env: &Environment, field: &str) -> Vec<Value> {
     env.list("DevMachine").iter().map(|machine| machine.pointer(field).cloned().unwrap_or_default()).collect()
 }
 
-fn copies(env: &Environment) -> Vec<String> {
+pub(super) fn copies(env: &Environment) -> Vec<String> {
     let volumes = env.host().simulated.inventory_snapshot().volumes.into_iter();
     volumes.map(|volume| volume.name).filter(|name| name.starts_with("snapshot-")).collect()
 }
 
-async fn until_reason(env: &Environment, kind: &str, name: &str, expected: &str) {
+pub(super) async fn until_reason(env: &Environment, kind: &str, name: &str, expected: &str) {
     let type_ = if ["ClusterRestore", "ClusterUpgrade"].contains(&kind) { "Succeeded" } else { "Ready" };
     until(env, expected, async |env| reason(env, kind, name, type_) == expected).await;
 }
 
-async fn until_nodes(env: &Environment, cluster: &str, nodes: &str) {
+pub(super) async fn until_nodes(env: &Environment, cluster: &str, nodes: &str) {
     let has_nodes =
         |env: &Environment| env.get("DevCluster", cluster).unwrap()["status"]["nodesSummary"] == nodes;
     until(env, nodes, async |env| is_ready(env, "DevCluster", cluster) && has_nodes(env)).await;
 }
 
 /// Creates `demo` with one worker, and the snapshot `first` between the writes `before` and `after`.
-async fn with_snapshot(env: &Environment, control_planes: u64) {
+pub(super) async fn with_snapshot(env: &Environment, control_planes: u64) {
     create_cluster(env, 1);
     env.patch_spec("DevCluster", "demo", &json!({"controlPlane": {"replicas": control_planes}})).unwrap();
     until_nodes(env, "demo", &format!("{0}/{0}", control_planes + 1)).await;
@@ -44,7 +44,7 @@ async fn with_snapshot(env: &Environment, control_planes: u64) {
     write(env, "after");
 }
 
-async fn restore_to(env: &Environment, name: &str, snapshot: &str) -> String {
+pub(super) async fn restore_to(env: &Environment, name: &str, snapshot: &str) -> String {
     env.create(restore(name, "demo", snapshot)).unwrap();
     until_reason(env, "ClusterRestore", name, "Restored").await;
     env.get("ClusterRestore", name).unwrap()["status"]["undoSnapshot"].as_str().unwrap().to_owned()

@@ -50,7 +50,9 @@ pub enum NewMachine {
 pub struct RestoreObservation {
     pub has_finalizer: bool,
     pub deleting: bool,
-    pub has_result: bool,
+    /// How the restore has ended, according to its annotation or its status.
+    pub result: Option<String>,
+    pub is_result_annotated: bool,
     pub lock: Lock,
     /// The stage in the status, as the controllers of the cluster see it.
     pub announced: Option<Stage>,
@@ -94,7 +96,10 @@ pub fn decide(observed: &RestoreObservation) -> Decision {
     // A cluster without machines could not even be upgraded or scaled.
     let must_continue = stage == Some(Stage::Replacing)
         && observed.obstacle.as_ref().is_none_or(|obstacle| !obstacle.stalled);
-    if observed.has_result || observed.deleting && (!must_continue || observed.cluster_gone) {
+    if let Some(result) = observed.result.as_ref().filter(|_| !observed.is_result_annotated) {
+        return Decision::Run(Effect::RecordResult(result.clone()));
+    }
+    if observed.result.is_some() || observed.deleting && (!must_continue || observed.cluster_gone) {
         return match observed.lock {
             Lock::Ours(_) => Decision::Run(Effect::ReleaseLock),
             _ if observed.has_finalizer => Decision::Run(Effect::RemoveFinalizer),
@@ -103,6 +108,10 @@ pub fn decide(observed: &RestoreObservation) -> Decision {
     }
     if observed.cluster_gone {
         return fail("the cluster was deleted during the restore".to_owned());
+    }
+    // A second run would take the snapshot of the first for one of the present.
+    if stage.is_none() && (observed.undo != OwnSnapshot::Missing || !observed.new.is_empty()) {
+        return fail("this ClusterRestore has run before and has lost its result, so the cluster was not changed again: to restore it again, create another one".to_owned());
     }
     if let (None, Some(why)) = (stage, observed.obstacle.as_ref().or(observed.postponed.as_ref())) {
         return Decision::Wait(why.clone());

@@ -38,7 +38,8 @@ fn restoring(stage: Stage) -> RestoreObservation {
     RestoreObservation {
         has_finalizer: true,
         deleting: false,
-        has_result: false,
+        result: None,
+        is_result_annotated: false,
         lock: restore::Lock::Ours(stage),
         announced: Some(stage),
         cluster_gone: false,
