@@ -7,6 +7,8 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 use seedbed_crds::{DevCluster, DevMachine, NodePool};
 use seedbed_planner::machine_template::{FileContents, Template};
+use seedbed_planner::names;
+use seedbed_planner::snapshot::CONTENTS_KEY;
 
 use crate::cluster_state::{ingress_ca, pki, secrets};
 use crate::error::ReconcileError;
@@ -48,9 +50,9 @@ pub async fn read(
                 "{field}: {path} takes its content from Secret {name}, which does not exist in this namespace"
             ));
         };
-        if key != pki::CERTIFICATE && has_keys_of_cluster(&secret, ctx) {
+        if !is_certificate(key) && has_keys_of_cluster(&secret, ctx) {
             let message = format!(
-                "{field}: {path} takes its content from key {key} of Secret {name}, but the keys of clusters are not given out: use tls.crt, or a Secret of your own"
+                "{field}: {path} takes its content from key {key} of Secret {name}, but the keys of clusters are not given out: use a certificate such as tls.crt, or a Secret of your own"
             );
             withheld = Some((message, is_own));
         }
@@ -84,6 +86,11 @@ pub async fn read(
     refused(message)
 }
 
+/// Returns true for the public half of a key pair: `tls.crt` of a cluster's Secrets, and `ca.crt` and the like of a snapshot's.
+fn is_certificate(key: &str) -> bool {
+    key.rsplit_once('.').is_some_and(|(_, extension)| extension == "crt")
+}
+
 fn has_keys_of_cluster(secret: &Secret, ctx: &ControllerContext) -> bool {
     let (namespace, name) = (metadata::namespace(secret), secret.name_any());
     // A user may have restored a lost Secret without its type.
@@ -91,7 +98,10 @@ fn has_keys_of_cluster(secret: &Secret, ctx: &ControllerContext) -> bool {
         secrets::secret_names(cluster).contains(&name)
             && ctx.caches.cluster_uid(&namespace, cluster).is_some()
     });
+    // The Secrets of snapshots have no type, and that cannot be changed.
+    let is_of_snapshot = secret.data.as_ref().is_some_and(|data| data.contains_key(CONTENTS_KEY));
     has_name_of_keys
+        || is_of_snapshot && name.starts_with(&names::snapshot_secret(""))
         || secret.type_.as_deref() == Some(pki::SECRET_TYPE)
         || namespace == ctx.settings.namespace && name == ingress_ca::SECRET
 }

@@ -42,3 +42,21 @@ async fn replaced_snapshot_keeps_its_moment() {
     sleep(Duration::from_mins(1)).await;
     assert_eq!(taken_at(), before);
 }
+
+#[tokio::test(start_paused = true)]
+async fn no_file_gets_the_keys_of_a_snapshot() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_snapshot(&env, 1).await;
+    let uid = env.get("ClusterSnapshot", "first").unwrap()["metadata"]["uid"].as_str().unwrap().to_owned();
+    for (name, key) in [("private", "ca.key"), ("public", "ca.crt")] {
+        let mut other = cluster(name, "local", VERSION);
+        other["spec"]["files"] = json!([{
+            "path": "/opt/ca", "permissions": "0600", "contentFrom": {"name": format!("snapshot-{uid}"), "key": key},
+        }]);
+        env.create(other).unwrap();
+    }
+    until_reason(&env, "DevCluster", "public", "AsExpected").await;
+    assert!(condition(&env, "DevCluster", "private", "Ready").2.contains("are not given out"));
+    assert!(env.get("DevMachine", "private-cp-0").is_none());
+}
