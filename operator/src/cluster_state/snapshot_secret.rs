@@ -1,11 +1,13 @@
 //! The Secret with the keys and specs of a snapshot. Its name contains the snapshot's UID.
+//!
+//! It has no owner: a deletion with `--cascade=foreground`, as Argo CD prunes, would delete it while a restore or a clone needs it.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::ObjectMeta;
-use kube::{Api, Client};
+use kube::api::{ObjectMeta, PostParams};
+use kube::{Api, Client, ResourceExt};
 use seedbed_crds::ClusterSnapshot;
 use seedbed_pki::ClusterPki;
 use seedbed_planner::snapshot::{CONTENTS_KEY, Contents};
@@ -34,6 +36,20 @@ pub async fn exists(client: &Client, snapshot: &ClusterSnapshot) -> Result<bool,
     let found =
         api(client, snapshot).get_metadata_opt(&name(snapshot)).await.map_err(failed(snapshot, "get"))?;
     Ok(found.is_some_and(|found| found.metadata.deletion_timestamp.is_none()))
+}
+
+/// Returns true if the Secret has an owner, as those of release 0.2.0 and of an import have at first.
+pub async fn has_owner(client: &Client, snapshot: &ClusterSnapshot) -> Result<bool, ReconcileError> {
+    let found =
+        api(client, snapshot).get_metadata_opt(&name(snapshot)).await.map_err(failed(snapshot, "get"))?;
+    Ok(found.is_some_and(|found| !found.owner_references().is_empty()))
+}
+
+pub async fn remove_owner(client: &Client, snapshot: &ClusterSnapshot) -> Result<(), ReconcileError> {
+    let (api, name) = (api(client, snapshot), name(snapshot));
+    let mut secret = api.get(&name).await.map_err(failed(snapshot, "get"))?;
+    secret.metadata.owner_references = None;
+    api.replace(&name, &PostParams::default(), &secret).await.map(drop).map_err(failed(snapshot, "update"))
 }
 
 pub async fn load(
@@ -82,7 +98,6 @@ pub async fn create(
         metadata: ObjectMeta {
             name: Some(name(snapshot)),
             namespace: snapshot.metadata.namespace.clone(),
-            owner_references: metadata::owner_reference(snapshot).map(|owner| vec![owner]),
             ..ObjectMeta::default()
         },
         data: Some(data.into_iter().map(|(key, text)| (key, ByteString(text.into_bytes()))).collect()),

@@ -108,6 +108,7 @@ async fn execute(
         Effect::StoreContents => {
             snapshot_secret::create(client, snapshot, &plan()?.contents, &plan()?.keys).await?;
         }
+        Effect::DisownSecret => snapshot_secret::remove_owner(client, snapshot).await?,
         Effect::RecordCompletion => {
             let time = snapshot::taken_at(snapshot).unwrap_or_else(|| ctx.clock.now());
             let time = time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string();

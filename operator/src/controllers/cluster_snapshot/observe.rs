@@ -58,6 +58,8 @@ pub async fn observe(
         lock,
         state,
         host_recorded: snapshot::host(snapshot) == host,
+        secret_has_owner: details.stored.is_some()
+            && snapshot_secret::has_owner(&ctx.client, snapshot).await?,
         annotated: snapshot::is_annotated(snapshot),
     })
 }
@@ -124,16 +126,22 @@ pub async fn deletion(
             })
         }
     };
+    let has_secret = snapshot_secret::exists(&ctx.client, snapshot).await?;
     Ok(SnapshotDeletion {
         holds_lock: lock_state(snapshot, ctx).await? == Lock::Ours,
-        users: users(snapshot, ctx).await?,
+        users: users(snapshot, has_secret, ctx).await?,
         volumes,
-        has_secret: snapshot_secret::exists(&ctx.client, snapshot).await?,
+        has_secret,
     })
 }
 
 /// Returns the objects that need the snapshot. It reads the API server, and machines last, because the others create them.
-async fn users(snapshot: &ClusterSnapshot, ctx: &ControllerContext) -> Result<Vec<String>, ReconcileError> {
+/// Without the Secret, only machines that exist can still use the volumes.
+async fn users(
+    snapshot: &ClusterSnapshot,
+    has_secret: bool,
+    ctx: &ControllerContext,
+) -> Result<Vec<String>, ReconcileError> {
     let (namespace, name, all) = (metadata::namespace(snapshot), snapshot.name_any(), ListParams::default());
     let restores = live::list::<ClusterRestore>(&ctx.client, &namespace, &all).await?;
     let restores = restores.iter().filter(|found| {
@@ -155,6 +163,7 @@ async fn users(snapshot: &ClusterSnapshot, ctx: &ControllerContext) -> Result<Ve
     Ok(restores
         .map(metadata::describe)
         .chain(clusters.map(metadata::describe))
+        .filter(|_| has_secret)
         .chain(machines.map(metadata::describe))
         .collect())
 }

@@ -538,6 +538,18 @@ async fn restore_and_clone(run: &mut ScenarioRun) {
     create(run).await;
     run.env.create(snapshot("first", "demo")).unwrap();
     run.until("the snapshot", async |env| is_ready(env, "ClusterSnapshot", "first")).await;
+    // Release 0.2.0 made a snapshot the owner of its Secret.
+    let uid =
+        run.env.get("ClusterSnapshot", "first").unwrap()["metadata"]["uid"].as_str().unwrap().to_owned();
+    let owner =
+        json!({"apiVersion": "seedbed.dev/v1alpha1", "kind": "ClusterSnapshot", "name": "first", "uid": uid});
+    let secret = format!("snapshot-{uid}");
+    run.env.patch("Secret", &secret, &json!({"metadata": {"ownerReferences": [owner]}})).unwrap();
+    run.env.patch("ClusterSnapshot", "first", &json!({"metadata": {"annotations": null}})).unwrap();
+    run.until("a Secret without an owner", async |env| {
+        env.get("Secret", &secret).unwrap()["metadata"]["ownerReferences"].is_null()
+    })
+    .await;
     run.env.create(restore("back", "demo", "first")).unwrap();
     run.until("the restore", async |env| reason(env, "ClusterRestore", "back", "Succeeded") == "Restored")
         .await;

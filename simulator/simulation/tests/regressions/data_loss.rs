@@ -1,6 +1,9 @@
 //! Restores, clones and deletions of snapshots that must not cost data.
 
-use super::snapshots::{has, machines, restore_to, until_reason, with_snapshot, write};
+use seedbed_simulated_apiserver::Propagation;
+use seedbed_simulation::objects::clone;
+
+use super::snapshots::{has, machines, restore_to, until_nodes, until_reason, with_snapshot, write};
 use super::*;
 
 /// Does to the metadata what `kubectl replace` does with the file that created the object.
@@ -59,4 +62,40 @@ async fn no_file_gets_the_keys_of_a_snapshot() {
     until_reason(&env, "DevCluster", "public", "AsExpected").await;
     assert!(condition(&env, "DevCluster", "private", "Ready").2.contains("are not given out"));
     assert!(env.get("DevMachine", "private-cp-0").is_none());
+}
+
+/// Makes a snapshot the owner of its Secret, as release 0.2.0 did.
+fn own_secret(env: &Environment, snapshot: &str) {
+    let uid = env.get("ClusterSnapshot", snapshot).unwrap()["metadata"]["uid"].as_str().unwrap().to_owned();
+    let owner = json!({"apiVersion": "seedbed.dev/v1alpha1", "kind": "ClusterSnapshot", "name": snapshot, "uid": uid});
+    env.patch("Secret", &format!("snapshot-{uid}"), &json!({"metadata": {"ownerReferences": [owner]}}))
+        .unwrap();
+}
+
+fn limit_memory(env: &Environment, limit: &Value) {
+    env.patch_spec("HypervisorHost", "local", &json!({"memoryPerNamespace": limit})).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn snapshot_that_is_deleted_in_the_foreground_waits_for_its_clone() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_snapshot(&env, 1).await;
+    own_secret(&env, "first");
+    sleep(Duration::from_mins(15)).await;
+    limit_memory(&env, &json!("4Gi"));
+    for object in clone("try", "first", VERSION, 1) {
+        env.create(object).unwrap();
+    }
+    sleep(Duration::from_mins(1)).await;
+    env.cascade_delete("ClusterSnapshot", "first", Propagation::Foreground).unwrap();
+    sleep(Duration::from_mins(5)).await;
+    assert!(env.get("ClusterSnapshot", "first").is_some());
+    limit_memory(&env, &Value::Null);
+    until_nodes(&env, "try", "2/2").await;
+    until(&env, "no snapshot", async |env| env.list("ClusterSnapshot").is_empty()).await;
+    let secrets = env.list("Secret");
+    assert!(
+        !secrets.iter().any(|found| found["metadata"]["name"].as_str().unwrap().starts_with("snapshot-"))
+    );
 }

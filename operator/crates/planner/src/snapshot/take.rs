@@ -43,6 +43,7 @@ pub enum State {
 }
 
 #[derive(Debug, Clone)]
+#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct SnapshotObservation {
     pub has_finalizer: bool,
     pub lock: Lock,
@@ -50,6 +51,8 @@ pub struct SnapshotObservation {
     /// Whether the status names the host. A deletion finds the volumes of an incomplete snapshot only by that.
     pub host_recorded: bool,
     pub annotated: bool,
+    /// Whether the garbage collector would delete the Secret before the snapshot.
+    pub secret_has_owner: bool,
 }
 
 crate::effect::effects! {
@@ -58,6 +61,7 @@ crate::effect::effects! {
         AcquireLock => "locking the cluster",
         CopyDisks => "copying the disks",
         StoreContents => "storing the keys and specs",
+        DisownSecret => "protecting the keys and specs from the garbage collector",
         RecordCompletion => "recording that the snapshot is complete",
         ReleaseLock => "unlocking the cluster",
         DeleteVolumes(Vec<String>) => "deleting the volumes",
@@ -75,6 +79,7 @@ pub fn decide(observed: &SnapshotObservation) -> Decision {
     let decision = match &observed.state {
         State::Blocked(why) => Decision::Wait(why.clone()),
         State::Pending(Observed::Known(disks)) => decide_pending(observed, disks),
+        State::Stored(_) if observed.secret_has_owner => Decision::Run(Effect::DisownSecret),
         State::Stored(_) if !observed.annotated => Decision::Run(Effect::RecordCompletion),
         State::Pending(Observed::Unknown(why)) | State::Stored(Observed::Unknown(why)) => {
             unknown(Reason::HostUnreachable, why)
@@ -141,7 +146,7 @@ pub fn decide_deletion(observed: &SnapshotDeletion) -> Decision {
     if observed.holds_lock {
         return Decision::Run(Effect::ReleaseLock);
     }
-    if let Some(user) = observed.users.first().filter(|_| observed.has_secret) {
+    if let Some(user) = observed.users.first() {
         return wait(
             Reason::Deleting,
             format!("{user} still needs the snapshot: wait for it, or delete it"),

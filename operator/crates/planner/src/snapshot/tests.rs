@@ -8,7 +8,14 @@ use crate::decision::{Decision, Wait};
 
 fn pending(lock: take::Lock, available_bytes: u64) -> SnapshotObservation {
     let state = State::Pending(Observed::Known(Disks { copied: false, needed_bytes: 10, available_bytes }));
-    SnapshotObservation { has_finalizer: true, lock, state, host_recorded: true, annotated: false }
+    SnapshotObservation {
+        has_finalizer: true,
+        lock,
+        state,
+        host_recorded: true,
+        annotated: false,
+        secret_has_owner: false,
+    }
 }
 
 fn reason<E>(decision: Decision<E>) -> Option<Reason> {
