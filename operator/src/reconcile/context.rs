@@ -23,6 +23,7 @@ use crate::reconcile::status_writer::StatusWriter;
 use crate::reconcile::write_tracker::WriteTracker;
 use crate::runtime::broadcaster::Broadcaster;
 use crate::runtime::ttl_cache::TtlCache;
+use crate::runtime::uptime::Uptime;
 use crate::runtime::{Clock, Randomness, Settings, Tasks};
 
 /// The services that start-up, or the simulation, creates for the controllers.
@@ -79,6 +80,7 @@ pub struct ControllerContext {
     /// Settings from the command line.
     pub settings: Settings,
     /// Watched objects of all kinds.
+    pub uptime: Uptime,
     pub caches: ObjectCaches,
     pub cluster_state: Arc<ClusterState>,
     pub child_clients: ChildClients,
@@ -120,6 +122,7 @@ impl ControllerContext {
         Self {
             child_clients: ChildClients::new(cluster_state.clone(), child_clusters.clone(), clock.clone()),
             statuses: StatusWriter::new(clock.clone(), events.clone(), writes.clone()),
+            uptime: Uptime::new(clock.now(), clock.elapsed()),
             host_changes: Broadcaster::default(),
             component_errors: TtlCache::default(),
             placements: Mutex::default(),

@@ -10,6 +10,7 @@ mod settings;
 pub mod stagger;
 mod tasks;
 pub mod ttl_cache;
+pub mod uptime;
 #[cfg(any(test, feature = "simulated"))]
 mod virtual_clock;
 

@@ -117,6 +117,7 @@ matrix! {
     delete_orphaned_node: ORPHANED_NODE;
     delete_orphaned_host_resources: ORPHANED_RESOURCES;
     install_and_remove_addon: ADDONS;
+    expire_cluster: EXPIRY;
     #[ignore = "slow: make simulation-test runs it"]
     scale_control_plane: CONTROL_PLANES;
     #[ignore = "slow: make simulation-test runs it"]

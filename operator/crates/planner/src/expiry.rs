@@ -1,6 +1,7 @@
 //! Decides when a cluster with `spec.expireAfter` is warned of and deleted.
 //!
-//! A deletion always follows a warning by the full notice, also if the field is set late, or the operator was off at the time.
+//! A deletion always follows a warning by the full notice, also if the field is set late. The notice counts only if the user could
+//! react: while the operator ran, the computer was awake, and the cluster was not paused.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -13,24 +14,42 @@ pub struct Expiry {
     pub warned_at: Option<Timestamp>,
 }
 
+#[derive(Debug, Clone, Copy)]
+pub struct ExpiryObservation {
+    pub created: Timestamp,
+    pub expire_after: Option<SignedDuration>,
+    pub paused: bool,
+    pub stored: Expiry,
+    /// Since when the operator runs without an interruption.
+    pub watched_since: Timestamp,
+    pub now: Timestamp,
+}
+
+crate::effect::effects! {
+    #[derive(Copy)]
+    pub enum Effect of "DevCluster" {
+        RecordExpiry(Expiry) => "recording when the cluster expires",
+        /// Warn the user, and then store this.
+        WarnOfExpiry(Expiry) => "warning that the cluster expires",
+        Expire => "deleting the cluster, which has expired",
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     /// Nothing is due for so long, or ever.
     Wait(Option<SignedDuration>),
-    Store(Expiry),
-    /// Warn the user, and then store this.
-    Warn(Expiry),
-    Delete,
+    Run(Effect),
 }
 
-pub fn decide(
-    created: Timestamp,
-    expire_after: Option<SignedDuration>,
-    stored: Expiry,
-    now: Timestamp,
-) -> Step {
-    let or_store = |wanted: Expiry, step: Step| if stored == wanted { step } else { Step::Store(wanted) };
-    let Some(lifetime) = expire_after else { return or_store(Expiry::default(), Step::Wait(None)) };
+pub fn decide(observed: &ExpiryObservation) -> Step {
+    let ExpiryObservation { created, expire_after, paused, stored, watched_since, now } = *observed;
+    let or_store = |wanted: Expiry, step: Step| {
+        if stored == wanted { step } else { Step::Run(Effect::RecordExpiry(wanted)) }
+    };
+    let Some(lifetime) = expire_after.filter(|_| !paused) else {
+        return or_store(Expiry::default(), Step::Wait(None));
+    };
     // The API stores whole seconds.
     let after = |time: Timestamp, duration: SignedDuration| {
         Timestamp::from_second(time.as_second().saturating_add(duration.as_secs())).unwrap_or(Timestamp::MAX)
@@ -47,12 +66,15 @@ pub fn decide(
         expires_at: Some(planned.max(after(warned_at, notice))),
         warned_at: Some(warned_at),
     };
-    match stored.warned_at.map(expiry).filter(|wanted| *wanted == stored).and_then(|wanted| wanted.expires_at)
-    {
-        Some(end) if now >= end => Step::Delete,
-        Some(end) => Step::Wait(Some(end.duration_since(now))),
+    // The start is after `now` if somebody has set the clock back.
+    let was_watched =
+        |warned_at: &Timestamp| warned_at.as_second() >= watched_since.as_second() || watched_since > now;
+    let announced = stored.warned_at.filter(was_watched).map(expiry).filter(|wanted| *wanted == stored);
+    match announced.and_then(|wanted| wanted.expires_at) {
+        Some(end) if now < end => Step::Wait(Some(end.duration_since(now))),
+        Some(_) => Step::Run(Effect::Expire),
         // Another time needs another warning.
-        None => Step::Warn(expiry(after(now, SignedDuration::ZERO))),
+        None => Step::Run(Effect::WarnOfExpiry(expiry(after(now, SignedDuration::ZERO)))),
     }
 }
 
@@ -62,20 +84,48 @@ mod tests {
 
     /// Reconciles at these minutes, each with this `expireAfter` in hours. Returns the warnings and the deletion.
     fn run(reconciles: &[(i64, Option<i64>)]) -> Vec<String> {
+        run_with(reconciles, |_, _| {})
+    }
+
+    fn at(minute: i64) -> Timestamp {
+        Timestamp::from_second(minute * 60).unwrap()
+    }
+
+    fn run_with(reconciles: &[(i64, Option<i64>)], change: fn(i64, &mut ExpiryObservation)) -> Vec<String> {
         let (mut stored, mut seen) = (Expiry::default(), Vec::new());
         for &(minute, hours) in reconciles {
-            let now = Timestamp::from_second(minute * 60).unwrap();
-            match decide(Timestamp::UNIX_EPOCH, hours.map(SignedDuration::from_hours), stored, now) {
+            let mut observed = ExpiryObservation {
+                created: at(0),
+                expire_after: hours.map(SignedDuration::from_hours),
+                paused: false,
+                stored,
+                watched_since: at(0),
+                now: at(minute),
+            };
+            change(minute, &mut observed);
+            match decide(&observed) {
                 Step::Wait(_) => {}
-                Step::Store(new) => stored = new,
-                Step::Warn(new) => {
+                Step::Run(Effect::RecordExpiry(new)) => stored = new,
+                Step::Run(Effect::WarnOfExpiry(new)) => {
                     seen.push(format!("{minute}: warns of {}", new.expires_at.unwrap().as_second() / 60));
                     stored = new;
                 }
-                Step::Delete => seen.push(format!("{minute}: deletes")),
+                Step::Run(Effect::Expire) => seen.push(format!("{minute}: deletes")),
             }
         }
         seen
+    }
+
+    #[test]
+    fn notice_starts_again_if_the_user_could_not_react() {
+        let minutes = |minutes: [i64; 4]| minutes.map(|minute| (minute, Some(8)));
+        let expected = ["420: warns of 480", "480: warns of 540", "540: deletes"];
+        let restarts = |minute, observed: &mut ExpiryObservation| {
+            observed.watched_since = at(if minute < 480 { 0 } else { 480 });
+        };
+        assert_eq!(run_with(&minutes([420, 421, 480, 540]), restarts), expected);
+        let pauses = |minute, observed: &mut ExpiryObservation| observed.paused = minute == 421;
+        assert_eq!(run_with(&minutes([420, 421, 480, 540]), pauses), expected);
     }
 
     #[test]

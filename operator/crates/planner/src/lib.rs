@@ -41,6 +41,7 @@ pub use observed::{Cause, Observed};
 pub fn all_effects() -> Vec<(&'static str, &'static str)> {
     [
         names::<cluster::Effect>(),
+        names::<expiry::Effect>(),
         names::<machine::Effect>(),
         names::<machine::settings::Effect>(),
         names::<node_pool::Effect>(),

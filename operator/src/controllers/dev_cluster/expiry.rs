@@ -6,12 +6,14 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Api, ResourceExt};
 use seedbed_crds::{DevCluster, DevClusterStatus};
-use seedbed_planner::expiry::{self, Expiry, Step};
+use seedbed_planner::expiry::{self, Effect, Expiry, ExpiryObservation, Step};
 
 use crate::error::ReconcileError;
 use crate::kube_ext::events::EventType;
+use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::delete::delete_if_unchanged;
+use crate::runtime::effect;
 
 /// Takes the next step. Returns the time until another one is due: zero after a change, and none if the cluster does not expire.
 pub async fn reconcile(
@@ -28,41 +30,49 @@ pub async fn reconcile(
         .spec
         .expire_after
         .and_then(|lifetime| SignedDuration::try_from(Duration::from(lifetime)).ok());
-    let created = cluster.creation_timestamp().map_or(now, |created| created.0);
-    let new = match expiry::decide(created, lifetime, stored, now) {
-        Step::Wait(until) => return Ok(until.map(SignedDuration::unsigned_abs)),
-        Step::Store(new) => new,
-        Step::Warn(new) => {
-            let time = new.expires_at.unwrap_or(now);
+    let observed = ExpiryObservation {
+        created: cluster.creation_timestamp().map_or(now, |created| created.0),
+        expire_after: lifetime,
+        paused: cluster.spec.paused,
+        stored,
+        watched_since: ctx.uptime.since(now, ctx.clock.elapsed()),
+        now,
+    };
+    match expiry::decide(&observed) {
+        Step::Wait(until) => Ok(until.map(SignedDuration::unsigned_abs)),
+        Step::Run(next) => {
+            effect::execute(metadata::describe(cluster), next, execute(next, api, cluster, ctx)).await?;
+            Ok(Some(Duration::ZERO))
+        }
+    }
+}
+
+async fn execute(
+    effect: Effect,
+    api: &Api<DevCluster>,
+    cluster: &DevCluster,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
+    let new = match effect {
+        Effect::RecordExpiry(new) => new,
+        Effect::WarnOfExpiry(new) => {
+            let time = new.expires_at.unwrap_or_else(|| ctx.clock.now());
             let note = format!(
                 "the cluster expires at {time}, and is then deleted: to keep it, raise or remove spec.expireAfter"
             );
             ctx.events.publish(cluster, EventType::Warning, "Expiring", "Delete", note).await;
             new
         }
-        Step::Delete => {
+        Effect::Expire => {
             tracing::info!("deleting the cluster, which has expired");
             // A user may just have raised the limit.
             delete_if_unchanged(&ctx.client, cluster).await?;
-            ctx.events
-                .publish(
-                    cluster,
-                    EventType::Normal,
-                    "Expired",
-                    "Delete",
-                    "deleted because of spec.expireAfter",
-                )
-                .await;
-            return Ok(Some(Duration::ZERO));
+            let note = "deleted because of spec.expireAfter";
+            ctx.events.publish(cluster, EventType::Normal, "Expired", "Delete", note).await;
+            return Ok(());
         }
     };
     let (expires_at, expiry_warned_at) = (new.expires_at.map(Time), new.warned_at.map(Time));
-    ctx.statuses
-        .write(
-            api,
-            cluster,
-            DevClusterStatus { expires_at, expiry_warned_at, ..status.cloned().unwrap_or_default() },
-        )
-        .await?;
-    Ok(Some(Duration::ZERO))
+    let old = cluster.status.clone().unwrap_or_default();
+    ctx.statuses.write(api, cluster, DevClusterStatus { expires_at, expiry_warned_at, ..old }).await.map(drop)
 }

@@ -90,7 +90,7 @@ async fn reconcile(cached: &DevCluster, ctx: &ControllerContext) -> Result<Actio
     if acts {
         warn_of_untested_version(&cluster, ctx).await;
     }
-    let expiry = if acts { expiry::reconcile(&api, &cluster, ctx).await? } else { None };
+    let expiry = if is_deleting { None } else { expiry::reconcile(&api, &cluster, ctx).await? };
     if expiry == Some(Duration::ZERO) {
         return Ok(Action::requeue(POLL_INTERVAL));
     }

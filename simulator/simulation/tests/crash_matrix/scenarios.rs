@@ -594,3 +594,13 @@ async fn settings(run: &mut ScenarioRun) {
     .await;
     until_ready(run, 2).await;
 }
+
+/// A cluster reaches `spec.expireAfter`.
+pub const EXPIRY: Scenario =
+    Scenario { name: "expiry", prepare: |_| {}, perform: |run| expire(run).boxed_local() };
+
+async fn expire(run: &mut ScenarioRun) {
+    create(run).await;
+    patch_spec(run, "DevCluster", "demo", &json!({"expireAfter": "8m"}));
+    run.until("expired", async |env| env.list("DevCluster").is_empty()).await;
+}

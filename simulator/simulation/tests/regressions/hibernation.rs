@@ -191,3 +191,29 @@ async fn cluster_that_is_created_hibernated_gets_no_machine() {
     set_power(&env, "demo", "Running");
     until_reason(&env, "demo", "AsExpected").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn cluster_does_not_expire_right_after_a_restart_or_a_pause() {
+    let env = environment();
+    let operator = env.start_operator();
+    create_cluster(&env, 1);
+    sleep(Duration::from_mins(25)).await;
+    change(&env, "demo", &json!({"expireAfter": "20m"}));
+    let stays = async || {
+        sleep(Duration::from_mins(4)).await;
+        assert!(
+            env.get("DevCluster", "demo")
+                .is_some_and(|found| found["metadata"]["deletionTimestamp"].is_null())
+        );
+    };
+    stays().await;
+    drop(operator);
+    sleep(Duration::from_mins(1)).await;
+    let _operator = env.start_operator();
+    stays().await;
+    change(&env, "demo", &json!({"paused": true}));
+    sleep(Duration::from_mins(1)).await;
+    change(&env, "demo", &json!({"paused": false}));
+    stays().await;
+    until(&env, "deleted", async |env| env.list("DevCluster").is_empty()).await;
+}
