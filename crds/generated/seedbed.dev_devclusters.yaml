@@ -1573,6 +1573,25 @@ spec:
                 maxLength: 63
                 nullable: true
                 type: string
+              upgradeTarget:
+                description: |-
+                  The version and the settings that the spec asks for, and since when. An upgrade to them that has failed, was cancelled or was
+                  undone by a restore is not started again until they change.
+                nullable: true
+                properties:
+                  generation:
+                    description: The generation of the spec in which the operator first saw them.
+                    format: int64
+                    type: integer
+                  id:
+                    description: >-
+                      A hash of `spec.version`, `spec.releaseRef` and the settings of the control
+                      plane.
+                    type: string
+                required:
+                - generation
+                - id
+                type: object
               version:
                 description: The Kubernetes version that the API server reports.
                 nullable: true

@@ -494,6 +494,10 @@ pub struct DevClusterStatus {
     /// The progress of hibernation; unset while the cluster runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hibernation: Option<HibernationStatus>,
+    /// The version and the settings that the spec asks for, and since when. An upgrade to them that has failed, was cancelled or was
+    /// undone by a restore is not started again until they change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade_target: Option<UpgradeGoal>,
     /// When the operator deletes the cluster because of `spec.expireAfter`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
@@ -534,6 +538,15 @@ pub struct ControlPlaneStatus {
     pub version: Option<String>,
     /// Whether the machine is Ready.
     pub ready: bool,
+}
+
+/// What the upgrades of a cluster lead to.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UpgradeGoal {
+    /// A hash of `spec.version`, `spec.releaseRef` and the settings of the control plane.
+    pub id: String,
+    /// The generation of the spec in which the operator first saw them.
+    pub generation: i64,
 }
 
 /// The addresses and names that a cluster uses on its host.

@@ -113,7 +113,7 @@ impl Assessment {
             version,
             expired_upgrades: versions
                 .map(|found| {
-                    version_target::exceeding_history_limit(&found.upgrades, limit, found.generation)
+                    version_target::exceeding_history_limit(&found.upgrades, limit, found.target.generation)
                 })
                 .unwrap_or_default(),
         }

@@ -45,6 +45,13 @@ pub fn id(settings: &ClusterSettings) -> String {
     names::digest(&[&json!(settings).to_string()])[..16].to_owned()
 }
 
+/// Returns a hash of all that the spec asks upgrades for: the version, its release and the settings.
+pub fn target_id(spec: &DevClusterSpec, contents: &FileContents) -> String {
+    let settings = id(&desired(spec, contents, &Time(Timestamp::UNIX_EPOCH)));
+    let release = spec.release_ref.as_ref().map_or("", |release| &release.name);
+    names::digest(&[&spec.version, release, &settings])[..16].to_owned()
+}
+
 /// Returns how long the certificates are still valid at least.
 pub fn certificates_left(
     settings: &ClusterSettings,

@@ -119,7 +119,7 @@ pub async fn observe(
             .is_some_and(updates_addons),
         preflight_failed: upgrades::has_failed_preflight(&scope.cluster, ctx),
         upgrading: ctx.caches.active_upgrade(&scope.cluster).is_some(),
-        versions: upgrades::observe(scope, ctx),
+        versions: upgrades::observe(scope, files.contents.as_ref().ok(), ctx),
         lacks_settings: initialized && scope.allocations().is_some_and(|stored| stored.settings.is_none()),
         settings: files
             .contents

@@ -6,13 +6,14 @@ use kube::{Api, ResourceExt};
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
     Approval, ClusterUpgrade, ClusterUpgradeSpec, DevCluster, LocalReference, OnFailureAfterCommit,
-    default_soak,
+    UpgradeGoal, default_soak,
 };
-use seedbed_planner::Observed;
+use seedbed_planner::machine_template::FileContents;
 use seedbed_planner::names::{FOR_SETTINGS_ANNOTATION, GENERATION_ANNOTATION, RESTORED_ANNOTATION};
 use seedbed_planner::upgrade::Version;
 use seedbed_planner::upgrade::settings_target::NewUpgrade;
 use seedbed_planner::upgrade::version_target::{Upgrade, VersionObservation};
+use seedbed_planner::{Observed, settings};
 
 use super::scope::ClusterScope;
 use crate::error::ReconcileError;
@@ -27,7 +28,11 @@ const VERSION_REFRESH_INTERVAL: SignedDuration = SignedDuration::from_mins(3);
 const SETTINGS_SOAK: std::time::Duration = std::time::Duration::from_mins(1);
 
 /// Returns none before the control plane is initialized.
-pub fn observe(scope: &ClusterScope, ctx: &ControllerContext) -> Option<VersionObservation> {
+pub fn observe(
+    scope: &ClusterScope,
+    contents: Option<&FileContents>,
+    ctx: &ControllerContext,
+) -> Option<VersionObservation> {
     let cluster = &scope.cluster;
     if !cluster.status.as_ref().is_some_and(|status| status.initialized) {
         return None;
@@ -41,6 +46,7 @@ pub fn observe(scope: &ClusterScope, ctx: &ControllerContext) -> Option<VersionO
             )),
         },
     };
+    let target = target(cluster, contents);
     Some(VersionObservation {
         cluster: metadata::name(cluster),
         generation: cluster.metadata.generation.unwrap_or_default(),
@@ -50,8 +56,19 @@ pub fn observe(scope: &ClusterScope, ctx: &ControllerContext) -> Option<VersionO
         upgrades: upgrades(scope, ctx),
         restored: scope.machines.iter().any(|machine| {
             machine.annotations().get(RESTORED_ANNOTATION).and_then(|text| text.parse().ok())
-                == cluster.metadata.generation
+                >= Some(target.generation)
         }),
+        target,
+    })
+}
+
+/// Returns what the spec asks upgrades for. Without the `contents` of its files, that is taken to be unchanged.
+fn target(cluster: &DevCluster, contents: Option<&FileContents>) -> UpgradeGoal {
+    let stored = cluster.status.as_ref().and_then(|found| found.upgrade_target.clone());
+    let id = contents.map(|contents| settings::target_id(&cluster.spec, contents));
+    stored.filter(|stored| id.as_ref().is_none_or(|id| *id == stored.id)).unwrap_or_else(|| UpgradeGoal {
+        id: id.unwrap_or_default(),
+        generation: cluster.metadata.generation.unwrap_or_default(),
     })
 }
 
@@ -96,6 +113,7 @@ fn upgrades(scope: &ClusterScope, ctx: &ControllerContext) -> Vec<Upgrade> {
                 settings: upgrade.annotations().get(FOR_SETTINGS_ANNOTATION).cloned(),
                 started,
                 outcome,
+                cancelled_by_user: upgrade.spec.cancel,
                 recently_completed: finished_at
                     .is_some_and(|at| now.duration_since(at) < VERSION_REFRESH_INTERVAL),
             })

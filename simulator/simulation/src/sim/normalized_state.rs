@@ -98,6 +98,9 @@ fn user_object(kind: &str, object: &Value) -> String {
         if let Some(Value::Object(settings)) = fields.get_mut("appliedSettings") {
             settings.remove("certificatesIssuedAt");
         }
+        if let Some(Value::Object(target)) = fields.get_mut("upgradeTarget") {
+            target.remove("generation");
+        }
         let control_planes = fields.get_mut("controlPlanes").and_then(Value::as_array_mut);
         for fields in control_planes.into_iter().flatten().filter_map(Value::as_object_mut) {
             fields.remove("address");

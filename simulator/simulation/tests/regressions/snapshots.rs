@@ -167,10 +167,24 @@ async fn way_back_after_commit(is_stalled: bool) {
     until(&env, "stopped", async |env| env.list("ClusterSnapshot").len() == 2).await;
     env.host().machines.clear_job_failures();
     until_reason(&env, "ClusterRestore", "back", "Restored").await;
+    // Neither of these changes asks for the upgrade again.
+    for (state, expected) in [("Hibernated", "Hibernated"), ("Running", "Restored")] {
+        env.patch_spec("DevCluster", "demo", &json!({"powerState": state})).unwrap();
+        until(&env, expected, async |env| {
+            ["Ready", "Stalled"].iter().any(|type_| reason(env, "DevCluster", "demo", type_) == expected)
+        })
+        .await;
+    }
     sleep(Duration::from_mins(20)).await;
     assert_eq!(machines(&env, "/status/node/kubeletVersion"), [VERSION; 2]);
     assert_eq!(reason(&env, "DevCluster", "demo", "VersionDrift"), "Restored");
     assert_eq!(env.list("ClusterUpgrade").len(), 1);
+
+    for version in [VERSION, NEXT_VERSION] {
+        env.patch_spec("DevCluster", "demo", &json!({"version": version})).unwrap();
+        sleep(Duration::from_mins(1)).await;
+    }
+    assert_eq!(env.list("ClusterUpgrade").len(), 2, "setting the version again asks for the upgrade");
 }
 
 #[tokio::test(start_paused = true)]

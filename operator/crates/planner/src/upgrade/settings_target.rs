@@ -34,10 +34,10 @@ pub enum SettingsDecision {
     InProgress(String),
     /// The upgrade is obsolete and was not started.
     Delete(String),
-    /// The upgrade failed, and the spec has not changed since.
+    /// The upgrade failed, and the target has not changed since.
     Failed(String),
     Cancelled(String),
-    /// A restore has brought older settings back, and the spec has not changed since.
+    /// A restore has brought older settings back, and the target has not changed since.
     Restored,
 }
 
@@ -63,7 +63,10 @@ pub fn decide(
     }
     let attempt = |id: &String, is_renewal: bool| {
         let last = observed.upgrades.iter().rfind(|upgrade| upgrade.settings.as_ref() == Some(id));
-        let last = last.filter(|last| last.generation == Some(observed.generation));
+        // Another attempt to renew certificates undoes nothing that a user has decided.
+        let last = last.filter(|last| {
+            if is_renewal { last.generation == Some(observed.generation) } else { last.is_current(observed) }
+        });
         match (last.and_then(|last| Some((last.outcome?, last.name.clone()))), observed.running.known()) {
             (Some((Outcome::RolledBack, name)), _) => SettingsDecision::Failed(name),
             (Some((Outcome::Cancelled, name)), _) => SettingsDecision::Cancelled(name),

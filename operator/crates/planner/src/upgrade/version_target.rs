@@ -1,5 +1,7 @@
 //! Decides which upgrade brings a cluster to the version in its spec.
 
+use seedbed_crds::UpgradeGoal;
+
 use super::execution::Outcome;
 use super::version::Version;
 use crate::Observed;
@@ -9,6 +11,7 @@ pub struct VersionObservation {
     pub cluster: String,
     /// The generation of the cluster's spec.
     pub generation: i64,
+    pub target: UpgradeGoal,
     /// The version in the cluster's spec.
     pub desired: Version,
     pub running: Observed<Version>,
@@ -16,7 +19,7 @@ pub struct VersionObservation {
     pub releases: Vec<Version>,
     /// The upgrades of the cluster, oldest first, without dry runs.
     pub upgrades: Vec<Upgrade>,
-    /// Whether the cluster was restored at this generation of its spec.
+    /// Whether the cluster was restored since the spec has this target.
     pub restored: bool,
 }
 
@@ -34,6 +37,17 @@ pub struct Upgrade {
     pub outcome: Option<Outcome>,
     /// Whether the upgrade finished so recently that the observed version can be older.
     pub recently_completed: bool,
+    /// Whether `spec.cancel` is set. Without that, only the operator can have cancelled the upgrade.
+    pub cancelled_by_user: bool,
+}
+
+impl Upgrade {
+    /// Returns true if the upgrade was for what the spec asks for now, so that its failure or cancellation still counts.
+    pub(super) fn is_current(&self, observed: &VersionObservation) -> bool {
+        // The operator cancels an upgrade whose plan lacks a new control plane. That decides nothing about the target.
+        let is_withdrawn = self.outcome == Some(Outcome::Cancelled) && !self.cancelled_by_user;
+        self.generation >= Some(if is_withdrawn { observed.generation } else { observed.target.generation })
+    }
 }
 
 /// What the version in the spec requires.
@@ -50,11 +64,11 @@ pub enum VersionDecision {
     DeleteUpgrade(String),
     /// The cluster runs this newer version and keeps it.
     NewerThanSpec(Version),
-    /// The upgrade with this name failed, and the spec has not changed since.
+    /// The upgrade with this name failed, and the target has not changed since.
     Failed(String),
-    /// The user cancelled the upgrade with this name, and the spec has not changed since.
+    /// The user cancelled the upgrade with this name, and the target has not changed since.
     Cancelled(String),
-    /// A restore has brought this older version back, and the spec has not changed since.
+    /// A restore has brought this older version back, and the target has not changed since.
     Restored(Version),
     /// No upgrade leads to the version, for this reason.
     NoUpgradePath(String),
@@ -104,7 +118,7 @@ pub fn decide(observed: &VersionObservation, is_taken: &dyn Fn(&str) -> bool) ->
     };
     let last = upgrades().rfind(|upgrade| upgrade.to == next);
     match last {
-        Some(upgrade) if upgrade.generation == Some(observed.generation) => match upgrade.outcome {
+        Some(upgrade) if upgrade.is_current(observed) => match upgrade.outcome {
             Some(Outcome::Cancelled) => VersionDecision::Cancelled(upgrade.name.clone()),
             _ => VersionDecision::Failed(upgrade.name.clone()),
         },
@@ -150,14 +164,14 @@ pub(super) fn name(
 }
 
 /// Returns the names of the upgrades to delete: finished ones that the cluster created, except for the newest
-/// `limit`. Upgrades that [`decide`] still needs remain: recently finished ones, and failed ones for this
-/// generation of the spec.
+/// `limit`. Upgrades that [`decide`] still needs remain: recently finished ones, and failed ones from
+/// `generation` on, since which the spec has its target.
 pub fn exceeding_history_limit(upgrades: &[Upgrade], limit: usize, generation: i64) -> Vec<String> {
     let ended: Vec<_> =
         upgrades.iter().filter(|upgrade| upgrade.outcome.is_some() && upgrade.generation.is_some()).collect();
     let surplus = ended.len().saturating_sub(limit);
     let failed =
-        |upgrade: &Upgrade| upgrade.outcome != Some(Outcome::Done) && upgrade.generation == Some(generation);
+        |upgrade: &Upgrade| upgrade.outcome != Some(Outcome::Done) && upgrade.generation >= Some(generation);
     ended
         .iter()
         .take(surplus)
@@ -185,6 +199,7 @@ mod tests {
             restored: false,
             cluster: "demo".into(),
             generation: 4,
+            target: UpgradeGoal { generation: 4, ..UpgradeGoal::default() },
             desired: v(desired),
             running: Observed::Known(v(running)),
             releases: ["v1.34.2", "v1.35.3", "v1.35.4", "v1.36.3"].map(v).into(),
@@ -200,6 +215,7 @@ mod tests {
             started,
             outcome,
             recently_completed: false,
+            cancelled_by_user: true,
             settings: None,
         }
     }
@@ -263,13 +279,15 @@ mod tests {
     }
 
     #[test]
-    fn failed_upgrade_is_retried_only_after_a_spec_change() {
+    fn failed_upgrade_is_retried_only_for_another_target() {
         let mut observed = observed("v1.35.4", "v1.36.3");
         observed.upgrades = vec![upgrade("v1.36.3", Some(4), true, Some(Outcome::RolledBack))];
         assert_eq!(decide(&observed), VersionDecision::Failed("demo-v1.36.3".into()));
         observed.upgrades[0].outcome = Some(Outcome::Cancelled);
         assert_eq!(decide(&observed), VersionDecision::Cancelled("demo-v1.36.3".into()));
         observed.generation = 5;
+        assert_eq!(decide(&observed), VersionDecision::Cancelled("demo-v1.36.3".into()));
+        observed.target.generation = 5;
         assert_eq!(decide(&observed), VersionDecision::CreateUpgrade("demo-v1.36.3-g5".into(), v("v1.36.3")));
     }
 

@@ -102,6 +102,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     DevClusterStatus {
         hibernation,
         applied_settings: scope.applied_settings().cloned().map(Box::new),
+        upgrade_target: observed.versions.as_ref().map(|found| found.target.clone()).or(old.upgrade_target),
         expires_at: old.expires_at,
         expiry_warned_at: old.expiry_warned_at,
         ready_at: old.ready_at.or_else(|| ready_since.map(|ready| ready.last_transition_time.clone())),
