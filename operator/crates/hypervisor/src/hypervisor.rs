@@ -65,6 +65,16 @@ pub trait Hypervisor: Send + Sync + 'static {
         read!(self, HostRequest::Volume { name: name.to_owned() }, Volume)
     }
 
+    /// Returns false if the host reports that it has no directory with this absolute path.
+    async fn has_directory(&self, path: &str) -> Result<bool, HypervisorError> {
+        read!(self, HostRequest::HasDirectory { path: path.to_owned() }, Exists)
+    }
+
+    /// Returns the bytes that are free in the storage pool now. The number in [`HostInfo`] can be hours old.
+    async fn free_space(&self) -> Result<u64, HypervisorError> {
+        read!(self, HostRequest::FreeSpace, Bytes)
+    }
+
     /// Defines the network, marks it for autostart and starts it. Skips the steps that are already done.
     async fn ensure_network(&self, spec: &NetworkSpec) -> Result<(), HypervisorError> {
         self.call(HostRequest::EnsureNetwork { spec: spec.clone() }).await.map(drop)

@@ -60,7 +60,8 @@ impl<'a> From<&'a HostRequest> for Call<'a> {
             |object| Call { verb: request.into(), object, owner: None, detail: "".into(), changes: false };
         let write = |object, owner, detail| Call { owner, detail, changes: true, ..read(object) };
         match request {
-            R::Host | R::Inventory => read(""),
+            R::Host | R::Inventory | R::FreeSpace => read(""),
+            R::HasDirectory { path } => read(path),
             R::Domain { name } | R::Network { name } | R::Volume { name } => read(name),
             R::EnsureNetwork { spec } => write(&spec.name, Some(&spec.owner), spec.cidr.to_string().into()),
             R::DefineDomain { spec } => write(&spec.name, Some(&spec.owner), spec.uuid.to_string().into()),

@@ -29,6 +29,10 @@ pub enum HostRequest {
     Volume {
         name: String,
     },
+    HasDirectory {
+        path: String,
+    },
+    FreeSpace,
     EnsureNetwork {
         spec: NetworkSpec,
     },
@@ -149,6 +153,10 @@ pub enum HostResponse {
     Network(Option<NetworkInfo>),
     /// Response to [`HostRequest::Volume`].
     Volume(Option<VolumeInfo>),
+    /// Response to [`HostRequest::HasDirectory`].
+    Exists(bool),
+    /// Response to [`HostRequest::FreeSpace`].
+    Bytes(u64),
     /// Response to [`HostRequest::AgentCommand`] (JSON).
     Agent(String),
     /// Response to all other requests.
@@ -163,6 +171,8 @@ impl HostRequest {
             Self::Domain { name } => format!("read domain {name}"),
             Self::Network { name } => format!("read network {name}"),
             Self::Volume { name } => format!("read volume {name}"),
+            Self::HasDirectory { path } => format!("look for the directory {path}"),
+            Self::FreeSpace => "read the free space of the storage pool".to_owned(),
             Self::EnsureNetwork { spec } => format!("create network {}", spec.name),
             Self::ReserveAddress { network, reservation, .. } => {
                 format!("reserve {} in network {network}", reservation.ip)

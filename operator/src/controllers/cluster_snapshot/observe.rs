@@ -97,8 +97,11 @@ async fn stored(
 
 async fn disks(plan: &Plan) -> Result<Disks, HypervisorError> {
     let host = plan.hypervisor.host().await?;
-    let mut disks =
-        Disks { copied: true, needed_bytes: RESERVE_BYTES, available_bytes: host.pool_available_bytes };
+    let mut disks = Disks {
+        copied: true,
+        needed_bytes: RESERVE_BYTES,
+        available_bytes: plan.hypervisor.free_space().await?,
+    };
     for (volume, copy) in plan.copies.iter().flat_map(|machine| &machine.volumes) {
         disks.copied &= plan.hypervisor.volume(copy).await?.is_some_and(|copy| copy.complete);
         if host.disk_copies != CopyMethod::Reflink {

@@ -81,6 +81,9 @@ impl State {
                 return Err(CallError::OperationFailed(format!("no storage vol {}", disk.volume)));
             }
         }
+        if let Some(share) = spec.shares.iter().find(|share| self.missing_directories.contains(&share.path)) {
+            return Err(CallError::OperationFailed(format!("cannot access {}", share.path)));
+        }
         for nic in &spec.nics {
             if !self.networks.get(&nic.network).is_some_and(|n| n.active) {
                 return Err(CallError::OperationFailed(format!("network {} is not active", nic.network)));

@@ -185,6 +185,17 @@ impl InMemoryHypervisor {
         self.update(|state| state.full = full);
     }
 
+    /// Sets whether a directory is missing on the host. By default, all exist.
+    pub fn set_directory_missing(&self, path: &str, missing: bool) {
+        self.update(|state| {
+            if missing {
+                state.missing_directories.insert(path.to_owned())
+            } else {
+                state.missing_directories.remove(path)
+            }
+        });
+    }
+
     /// Sets whether the host supports snapshots. By default, it does.
     pub fn set_supports_snapshots(&self, keeps: bool) {
         self.update(|state| state.supports_snapshots = keeps);
@@ -352,6 +363,14 @@ impl Hypervisor for InMemoryHypervisor {
             }
             HostRequest::Volume { name } => {
                 return Ok(HostResponse::Volume(self.read(|state| state.volumes.get(name).cloned())));
+            }
+            HostRequest::HasDirectory { path } => {
+                return Ok(HostResponse::Exists(
+                    self.read(|state| !state.missing_directories.contains(path)),
+                ));
+            }
+            HostRequest::FreeSpace => {
+                return Ok(HostResponse::Bytes(self.read(State::host).pool_available_bytes));
             }
             HostRequest::AgentCommand { domain, owner, command, .. } => {
                 return self.send_agent_command(operation, domain, owner, command).map(HostResponse::Agent);

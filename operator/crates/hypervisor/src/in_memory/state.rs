@@ -1,6 +1,6 @@
 //! The state of an in-memory host.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
 use super::domain::Domain;
@@ -41,6 +41,7 @@ pub(super) struct State {
     /// Whether the storage pool is full.
     pub(super) full: bool,
     pub(super) supports_snapshots: bool,
+    pub(super) missing_directories: BTreeSet<String>,
 }
 
 impl State {
@@ -54,6 +55,7 @@ impl State {
             changes: Vec::new(),
             full: false,
             supports_snapshots: true,
+            missing_directories: BTreeSet::new(),
         }
     }
 

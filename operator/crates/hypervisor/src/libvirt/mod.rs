@@ -12,6 +12,7 @@ mod commands;
 mod connection;
 mod containers;
 mod copies;
+mod directories;
 mod disk_copies;
 mod domains;
 mod errors;
@@ -106,6 +107,7 @@ pub struct Libvirt {
     volume_locks: VolumeLocks,
     container_start: Arc<Mutex<()>>,
     conversion: Arc<Mutex<()>>,
+    probe: Arc<Mutex<()>>,
     reflinks: Arc<Mutex<Option<bool>>>,
     events: broadcast::Sender<HostEvent>,
 }
@@ -126,6 +128,7 @@ impl Libvirt {
             volume_locks: VolumeLocks::default(),
             container_start: Arc::default(),
             conversion: Arc::default(),
+            probe: Arc::default(),
             reflinks: Arc::default(),
             events,
             config,
@@ -147,6 +150,7 @@ impl Libvirt {
             volume_locks: self.volume_locks.clone(),
             container_start: Arc::clone(&self.container_start),
             conversion: Arc::clone(&self.conversion),
+            probe: Arc::clone(&self.probe),
             reflinks: Arc::clone(&self.reflinks),
         })
     }
@@ -212,6 +216,8 @@ impl Session {
             HostRequest::Domain { name } => return self.domain(name).map(HostResponse::Domain),
             HostRequest::Network { name } => return self.network(name).map(HostResponse::Network),
             HostRequest::Volume { name } => return self.volume(name).map(HostResponse::Volume),
+            HostRequest::HasDirectory { path } => return self.has_directory(path).map(HostResponse::Exists),
+            HostRequest::FreeSpace => return self.free_space().map(HostResponse::Bytes),
             HostRequest::AgentCommand { domain, owner, command, timeout } => {
                 return self.agent_command(domain, owner, command, *timeout).map(HostResponse::Agent);
             }

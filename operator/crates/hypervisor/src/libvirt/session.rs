@@ -66,6 +66,8 @@ pub(super) struct Session {
     pub container_start: Arc<Mutex<()>>,
     /// Held while a guest image is converted for container machines.
     pub conversion: Arc<Mutex<()>>,
+    /// Held while a transient pool looks at a directory.
+    pub probe: Arc<Mutex<()>>,
     /// Whether the storage pool has reflinks, once that is known.
     pub reflinks: Arc<Mutex<Option<bool>>>,
 }

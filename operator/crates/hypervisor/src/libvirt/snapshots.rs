@@ -227,6 +227,7 @@ mod tests {
             volume_locks: VolumeLocks::default(),
             container_start: Arc::default(),
             conversion: std::sync::Arc::default(),
+            probe: std::sync::Arc::default(),
             reflinks: std::sync::Arc::default(),
         }
     }

@@ -39,6 +39,8 @@ pub(super) fn is_creation(call: &Call) -> bool {
         | Verb::Inventory
         | Verb::Domain
         | Verb::Network
+        | Verb::HasDirectory
+        | Verb::FreeSpace
         | Verb::Volume => false,
     })
 }

@@ -51,6 +51,8 @@ pub(crate) fn order_violation(call: &Call, contents: &Inventory) -> Option<Strin
         | Verb::Inventory
         | Verb::Domain
         | Verb::Network
+        | Verb::HasDirectory
+        | Verb::FreeSpace
         | Verb::Volume => None,
     }
 }

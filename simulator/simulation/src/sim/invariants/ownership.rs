@@ -41,6 +41,8 @@ pub(crate) fn foreign_object(call: &Call, contents: &Inventory) -> Option<String
         | Verb::Inventory
         | Verb::Domain
         | Verb::Network
+        | Verb::HasDirectory
+        | Verb::FreeSpace
         | Verb::Volume => None,
     }
 }

@@ -111,6 +111,8 @@ impl InvariantChecker {
             | Verb::Inventory
             | Verb::Domain
             | Verb::Network
+            | Verb::HasDirectory
+            | Verb::FreeSpace
             | Verb::Volume => None,
         }
     }
