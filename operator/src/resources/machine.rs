@@ -108,10 +108,14 @@ pub fn is_resuming(machine: &DevMachine) -> bool {
 
 /// Returns true if the machine's disks hold a node, or held one that somebody has deleted from the cluster.
 pub fn has_data(machine: &DevMachine) -> bool {
-    !is_lost(machine)
-        && (is_bootstrapped(machine)
-            || bootstrap(machine).is_some_and(|bootstrap| !resumes(bootstrap.attempt))
-            || machine.status.as_ref().is_some_and(|status| status.node.is_some()))
+    !is_lost(machine) && had_data(machine)
+}
+
+/// Returns the same also for a machine that has lost its root disk.
+pub fn had_data(machine: &DevMachine) -> bool {
+    is_bootstrapped(machine)
+        || bootstrap(machine).is_some_and(|bootstrap| !resumes(bootstrap.attempt))
+        || machine.status.as_ref().is_some_and(|status| status.node.is_some())
 }
 
 /// Returns true if the cluster last said that the machine's node is Ready, whatever the host says.

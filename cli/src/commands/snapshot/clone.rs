@@ -32,10 +32,12 @@ pub(crate) async fn clone(seed: &SeedCluster, args: &CloneArgs, console: &Consol
         let (contents, _) = contents(seed, &snapshot).await?;
         let cluster = cluster(&contents, &snapshot.name_any(), name, args.node_cidr);
         if let Some(why) = contents.mismatch(&cluster.spec, &contents.host) {
-            return Err(Error::Unfinished {
-                object: format!("the clone {name}"),
-                message: format!("{why}: set --node-cidr"),
-            });
+            let (object, message) = if contents.is_partial() {
+                (Key::of(&snapshot).for_kubectl(), why)
+            } else {
+                (format!("the clone {name}"), format!("{why}: set --node-cidr"))
+            };
+            return Err(Error::Unfinished { object, message });
         }
         let pools: Vec<_> =
             contents.pools.iter().map(|(old, spec)| pool(&contents, old, spec, name)).collect();

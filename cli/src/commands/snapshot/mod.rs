@@ -133,12 +133,11 @@ async fn restore(
             .await
             .map_err(seed.failed("delete the restore"))?;
     }
-    let undo = status.undo_snapshot.map(|undo| format!("kubectl seedbed snapshot restore {undo}"));
     if result.is_ok() {
         console.print_step("restored", &format!("{cluster} has the machines of {name}"));
     }
-    if let Some(command) = &undo {
-        console.print_step("to undo it", command);
+    if let Some(undo) = &status.undo_snapshot {
+        print_undo(seed, undo, console).await;
     }
     result?;
     let ready: DevCluster = wait(seed, cluster, condition::READY, args, console).await?;
@@ -150,6 +149,23 @@ async fn restore(
         .map(|found| format!("; {}", found.message));
     console.print_step("ready", &format!("{}{}", Key::of(&ready).qualified(), drift.unwrap_or_default()));
     Ok(())
+}
+
+async fn print_undo(seed: &SeedCluster, name: &str, console: &Console) {
+    // The status of the snapshot can be a moment behind that of the restore.
+    let found = async { objects::stored(seed, &seed.get(name).await?).await }.await.ok();
+    let (is_partial, has_rescued) =
+        found.map_or((false, false), |(found, _)| (found.is_partial(), !found.rescued.is_empty()));
+    if !is_partial {
+        console.print_step("to undo it", &format!("kubectl seedbed snapshot restore {name}"));
+    }
+    if is_partial || has_rescued {
+        let lost = if is_partial { "the control plane was" } else { "some disks were" };
+        let text = format!(
+            "{lost} lost, and {name} has the disks that were left; to get their files: kubectl seedbed snapshot export {name}"
+        );
+        console.print_step("kept", &text);
+    }
 }
 
 async fn create_missing_pools(

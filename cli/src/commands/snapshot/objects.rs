@@ -150,6 +150,14 @@ pub(super) async fn contents(
             message: format!("not Ready: {message}"),
         });
     }
+    stored(seed, snapshot).await
+}
+
+/// Returns the same, whatever the status of the snapshot says.
+pub(super) async fn stored(
+    seed: &SeedCluster,
+    snapshot: &ClusterSnapshot,
+) -> Result<(Contents, BTreeMap<String, Vec<u8>>), Error> {
     let name = names::snapshot_secret(&snapshot.uid().unwrap_or_default());
     let secret: Secret = seed.api().get(&name).await.map_err(seed.failed("read the snapshot's Secret"))?;
     let data: BTreeMap<_, _> = secret.data.into_iter().flatten().map(|(key, bytes)| (key, bytes.0)).collect();

@@ -47,7 +47,11 @@ fn disks(contents: &Contents, snapshot_uid: &str) -> Vec<(String, String, String
         let volumes = member.volumes(snapshot_uid).into_iter().enumerate();
         volumes.map(move |(disk, volume)| (disk_name(machine, disk), volume, member.node_name.clone()))
     });
-    disks.collect()
+    // They count on after the machines, so that the file has one form of names.
+    let rescued = contents.rescued.iter().zip(contents.machines.len()..).map(|(disk, number)| {
+        (disk_name(number, disk.position), disk.volume(snapshot_uid), disk.node_name.clone())
+    });
+    disks.chain(rescued).collect()
 }
 
 pub(super) async fn export(
@@ -83,6 +87,9 @@ pub(super) async fn export(
         instance.export_volume(&volume, image.path())?;
         let size = image.path().metadata().map_err(failed)?.len();
         writer.add(&entry, size, BufReader::with_capacity(BUFFER_BYTES, image.as_file())).map_err(failed)?;
+        if contents.is_partial() || !contents.rescued.is_empty() {
+            console.print_step("disk", &format!("{entry} is from {node}"));
+        }
     }
     writer
         .finish()

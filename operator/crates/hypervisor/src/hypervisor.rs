@@ -263,7 +263,7 @@ pub trait Hypervisor: Send + Sync + 'static {
 
     /// Copies the disks of several domains as they are at one moment. Running guests pause meanwhile, and continue by themselves if
     /// the caller disappears. Does nothing if all copies are complete, and otherwise makes all of them again. A copy can be the
-    /// `backing` of new volumes, which keep working after it is deleted.
+    /// `backing` of new volumes, which keep working after it is deleted. A domain that does not exist counts as off.
     async fn copy_disks(&self, machines: &[DiskCopies]) -> Result<(), HypervisorError> {
         self.call(HostRequest::CopyDisks { machines: machines.to_vec() }).await.map(drop)
     }

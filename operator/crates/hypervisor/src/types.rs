@@ -104,6 +104,9 @@ pub struct DiskCopies {
     pub owner: Owner,
     /// The volume of each disk and that of its copy, which ends with [`DISK_COPY_SUFFIX`]. The root disk comes first.
     pub volumes: Vec<(String, String)>,
+    /// Whether the root disk is lost, so that `volumes` has only extra disks. Such a domain has to be off.
+    #[serde(default)]
+    pub lacks_root: bool,
 }
 
 /// All objects on a host, whether Seedbed manages them or not.

@@ -75,7 +75,7 @@ pub fn loss(members: &[Member]) -> Option<Wait> {
     // A machine that is deleted before it has joined never becomes a control plane, even if its member still responds.
     if lost > 0 && voters.iter().all(|member| is_lost(member) || (member.deleting && !member.joined)) {
         let message = format!(
-            "the host no longer has the disk of {}, which held the cluster's data: restore the volume, or delete the DevCluster and create it again",
+            "the host no longer has the disk of {}, which held the cluster's data: restore a snapshot with kubectl seedbed snapshot restore, or put the volume back; without either, delete the DevCluster and create it again",
             names.join(", ")
         );
         return Some(Wait { stalled: true, ..Wait::new(Reason::MachineLost, message) });

@@ -106,7 +106,7 @@ async fn observe_cluster(
     let (new, old): (Vec<_>, Vec<_>) =
         machines.into_iter().partition(|found| restore::has_created(restore, found));
     observed.new = new.iter().map(|found| new_machine(found, ctx)).collect();
-    observed.has_data = machine::control_planes(&old).into_iter().any(machine::has_data);
+    observed.has_data = old.iter().any(machine::had_data);
     for found in &old {
         let is_stopping = observed.lock == Lock::Ours(RestoreStage::Stopping);
         let is_off = if is_stopping { is_off(found, &cluster, ctx).await } else { Observed::NOT_READ };

@@ -17,6 +17,7 @@ use seedbed_planner::conditions::{ReadySummary, merge_conditions};
 use seedbed_planner::decision::Wait;
 use seedbed_planner::effect::Effect as _;
 use seedbed_planner::names;
+use seedbed_planner::snapshot::Contents;
 use seedbed_planner::snapshot::take::{self, Decision, Effect};
 use serde_json::json;
 
@@ -29,6 +30,9 @@ use crate::reconcile::decision::{execute_decision, requeue_after};
 use crate::reconcile::runner::run_controller;
 use crate::reconcile::{ControllerContext, failure, finalizer};
 use crate::resources::snapshot;
+
+/// The phase of a complete snapshot without a control plane.
+const PARTIAL: &str = "Partial";
 
 /// Runs the controller until `shutdown` is ready.
 pub async fn run(
@@ -146,11 +150,12 @@ fn status(
         Decision::Wait(wait) => wait.into(),
     };
     let stored = details.stored.as_ref();
+    let is_partial = *decision == Decision::Done && stored.is_some_and(Contents::is_partial);
     let contents = stored.or(details.plan.as_ref().map(|plan| &plan.contents));
     ClusterSnapshotStatus {
         observed_generation: generation,
         conditions: merge_conditions(&old.conditions, summary.conditions(), generation, ctx.clock.now()),
-        phase: Some(summary.phase().to_owned()),
+        phase: Some(if is_partial { PARTIAL } else { summary.phase() }.to_owned()),
         host: contents.map(|contents| contents.host.clone()).or(old.host),
         cluster: contents.map(|contents| contents.name.clone()).or(old.cluster),
         version: stored.map(|contents| contents.version.clone()).or(old.version),

@@ -4,17 +4,20 @@ use std::sync::Arc;
 
 use kube::ResourceExt;
 use seedbed_crds::conditions::Reason;
-use seedbed_crds::{BootstrapPhase, ClusterSnapshot, DevCluster, DevMachine, DevMachineSpec, MachineRole};
-use seedbed_hypervisor::{DiskCopies, Hypervisor};
+use seedbed_crds::{
+    BootstrapPhase, ClusterSnapshot, DevCluster, DevMachine, DevMachineSpec, HypervisorHost, MachineRole,
+};
+use seedbed_hypervisor::{DiskCopies, Hypervisor, HypervisorError};
 use seedbed_pki::ClusterPki;
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::decision::{RequeueHint, Wait};
 use seedbed_planner::names;
-use seedbed_planner::snapshot::{Contents, Member};
+use seedbed_planner::snapshot::{Contents, Member, RescuedDisk};
 
 use crate::cache::live;
 use crate::capabilities;
 use crate::error::ReconcileError;
+use crate::hosts::disks::{self, Disk};
 use crate::hosts::guest::guest_of;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
@@ -70,7 +73,19 @@ pub async fn load(
         let message = format!("waiting until {} has joined or left the cluster", changing.name_any());
         return Ok(Err(Wait { requeue: RequeueHint::Soon, ..Wait::new(Reason::TakingSnapshot, message) }));
     }
-    machines.retain(machine::has_data);
+    let (capabilities, hypervisor) = (capabilities::of(&host.spec), ctx.hosts.hypervisor(&host));
+    // A restore deletes every disk, so its snapshot takes whatever is left of the cluster.
+    let is_undo =
+        ctx.caches.restores_of(&cluster).any(|found| found.uid().as_deref() == snapshot::operation(snapshot));
+    let damaged = if is_undo {
+        match take_damaged(&mut machines, &host, hypervisor.as_ref()).await {
+            Ok(damaged) => damaged,
+            Err(error) => return Ok(Err(Wait::unknown(Reason::HostUnreachable, error.to_string()))),
+        }
+    } else {
+        machines.retain(machine::has_data);
+        Vec::new()
+    };
     // A control plane that has failed can lack the last writes.
     machines.sort_by_key(|found| {
         (found.spec.role == MachineRole::Worker, !machine::has_ready_node(found), found.name_any())
@@ -82,22 +97,27 @@ pub async fn load(
             "waiting until the cluster has restored its allocations",
         )));
     };
-    if machine::control_planes(&machines).is_empty() {
+    if !is_undo && machine::control_planes(&machines).is_empty() {
         return Ok(Err(Wait::stalled(
             Reason::NotInitialized,
             "no control plane machine has the cluster's data",
         )));
     }
-    let (capabilities, hypervisor) = (capabilities::of(&host.spec), ctx.hosts.hypervisor(&host));
-    let copies = machines.iter().zip(&members).map(|(found, member)| {
+    let copies_of = |found: &DevMachine, positions: Vec<usize>| {
         let (domain, owner, _) = guest_of(found, &cluster, hypervisor.clone(), &ctx.clock);
-        let volumes = machine::disk_volumes(found, capabilities.needs_short_volume_names).into_iter();
-        DiskCopies { domain, owner, volumes: volumes.zip(member.volumes(&metadata::uid(snapshot))).collect() }
-    });
-    let copies = copies.collect();
+        let volumes = volume_pairs(found, snapshot, &positions, capabilities.needs_short_volume_names);
+        DiskCopies { domain, owner, volumes, lacks_root: !positions.contains(&0) }
+    };
+    let whole =
+        machines.iter().map(|found| copies_of(found, (0..=found.spec.machine.extra_disks.len()).collect()));
+    let remains = damaged
+        .iter()
+        .map(|(found, disks)| copies_of(found, disks.iter().map(|disk| disk.position).collect()));
+    let copies = whole.chain(remains).collect();
     let reported = cluster.status.as_ref().and_then(|status| status.version.as_deref());
     let version =
         worker_version::control_plane_kubelet(&machines).or(reported).unwrap_or(&cluster.spec.version);
+    let pools = ctx.caches.pools_of_cluster(&cluster).into_iter();
     let contents = Contents {
         host: host.name_any(),
         shares_kernel: capabilities.shares_kernel,
@@ -105,17 +125,57 @@ pub async fn load(
         name: cluster.name_any(),
         cluster: as_applied(cluster.clone(), Some(&allocations)).spec,
         settings: applied_settings(&cluster, Some(&allocations)).cloned().map(Box::new),
-        pools: ctx
-            .caches
-            .pools_of_cluster(&cluster)
-            .into_iter()
-            .map(|pool| (pool.name_any(), pool.spec))
-            .collect(),
+        pools: pools.map(|pool| (pool.name_any(), pool.spec)).collect(),
         version: version.to_owned(),
         node_cidr: allocations.node_cidr,
         machines: members,
+        rescued: damaged
+            .iter()
+            .flat_map(|(found, disks)| disks.iter().map(|disk| rescued(found, disk)))
+            .collect(),
     };
     Ok(Ok(Plan { cluster, hypervisor, contents, keys, copies }))
+}
+
+/// Leaves only the machines that have all their disks, with data. Returns those that have some of them.
+async fn take_damaged(
+    machines: &mut Vec<DevMachine>,
+    host: &HypervisorHost,
+    hypervisor: &dyn Hypervisor,
+) -> Result<Vec<(DevMachine, Vec<Disk>)>, HypervisorError> {
+    let mut damaged = Vec::new();
+    for found in std::mem::take(machines) {
+        let disks = disks::with_data(&found, host, hypervisor).await?;
+        if disks.len() > found.spec.machine.extra_disks.len() {
+            machines.push(found);
+        } else if !disks.is_empty() {
+            damaged.push((found, disks));
+        }
+    }
+    Ok(damaged)
+}
+
+/// Returns the volume of each of these disks, with that of its copy.
+fn volume_pairs(
+    machine: &DevMachine,
+    snapshot: &ClusterSnapshot,
+    positions: &[usize],
+    has_short_names: bool,
+) -> Vec<(String, String)> {
+    let copy = |position| names::snapshot_volume(&metadata::uid(snapshot), &metadata::uid(machine), position);
+    let volumes = machine::disk_volumes(machine, has_short_names).into_iter().enumerate();
+    volumes
+        .filter(|(position, _)| positions.contains(position))
+        .map(|(position, volume)| (volume, copy(position)))
+        .collect()
+}
+
+fn rescued(machine: &DevMachine, disk: &Disk) -> RescuedDisk {
+    RescuedDisk {
+        machine_uid: metadata::uid(machine),
+        node_name: machine.node_name().to_owned(),
+        position: disk.position,
+    }
 }
 
 fn is_changing(machine: &DevMachine) -> bool {

@@ -1,9 +1,12 @@
 //! Restores, clones and deletions of snapshots that must not cost data.
 
-use seedbed_simulated_apiserver::Propagation;
-use seedbed_simulation::objects::clone;
+use std::collections::BTreeSet;
 
-use super::snapshots::{has, machines, restore_to, until_nodes, until_reason, with_snapshot, write};
+use seedbed_planner::names;
+use seedbed_simulated_apiserver::Propagation;
+use seedbed_simulation::objects::{clone, restore, snapshot};
+
+use super::snapshots::{copies, has, machines, restore_to, until_nodes, until_reason, with_snapshot, write};
 use super::*;
 
 /// Does to the metadata what `kubectl replace` does with the file that created the object.
@@ -98,4 +101,73 @@ async fn snapshot_that_is_deleted_in_the_foreground_waits_for_its_clone() {
     assert!(
         !secrets.iter().any(|found| found["metadata"]["name"].as_str().unwrap().starts_with("snapshot-"))
     );
+}
+
+/// Restores `first` after this loss, and checks that the undo snapshot has the disks of these machines.
+async fn restore_after(loss: impl AsyncFnOnce(&Environment), kept: &[(&str, usize)]) {
+    let env = environment();
+    let _operator = env.start_operator();
+    let (mut demo, mut workers) = (cluster("demo", "local", VERSION), pool("demo-workers", "demo", 1));
+    let disks = json!([{"name": "data", "size": "1Gi"}]);
+    demo["spec"]["controlPlane"]["machine"]["extraDisks"] = disks.clone();
+    workers["spec"]["machine"]["extraDisks"] = disks;
+    env.create(demo).unwrap();
+    env.create(workers).unwrap();
+    until_nodes(&env, "demo", "2/2").await;
+    write(&env, "before");
+    env.create(snapshot("first", "demo")).unwrap();
+    until_reason(&env, "ClusterSnapshot", "first", "AsExpected").await;
+    let uid = |kind, name: &str| env.get(kind, name).unwrap()["metadata"]["uid"].as_str().unwrap().to_owned();
+    let expected: Vec<_> = kept.iter().map(|(name, position)| (uid("DevMachine", name), *position)).collect();
+
+    loss(&env).await;
+    let undo = restore_to(&env, "back", "first").await;
+    assert!(has(&env, "before"));
+    let undo_uid = uid("ClusterSnapshot", &undo);
+    let expected =
+        expected.iter().map(|(machine, position)| names::snapshot_volume(&undo_uid, machine, *position));
+    let found =
+        copies(&env).into_iter().filter(|name| name.starts_with(&names::snapshot_volume_prefix(&undo_uid)));
+    assert_eq!(found.collect::<BTreeSet<_>>(), expected.collect());
+    assert_eq!(env.get("ClusterSnapshot", &undo).unwrap()["status"]["phase"], "Partial");
+    env.create(restore("forth", "demo", &undo)).unwrap();
+    until_reason(&env, "ClusterRestore", "forth", "SnapshotUnusable").await;
+}
+
+const WORKER: [(&str, usize); 2] = [("demo-workers-0", 0), ("demo-workers-0", 1)];
+
+#[tokio::test(start_paused = true)]
+async fn restore_keeps_the_workers_of_a_control_plane_that_was_just_lost() {
+    let loss = async |env: &Environment| env.lose_machine(&env.get("DevMachine", "demo-cp-0").unwrap());
+    restore_after(loss, &WORKER).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn restore_keeps_the_workers_of_a_control_plane_that_is_known_to_be_lost() {
+    let loss = async |env: &Environment| {
+        env.lose_machine(&env.get("DevMachine", "demo-cp-0").unwrap());
+        until_reason(env, "DevCluster", "demo", "MachineLost").await;
+        assert!(condition(env, "DevCluster", "demo", "Ready").2.contains("restore a snapshot"));
+    };
+    restore_after(loss, &WORKER).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn restore_keeps_the_workers_of_a_deleted_control_plane() {
+    let loss = async |env: &Environment| {
+        env.delete("DevMachine", "demo-cp-0").unwrap();
+        until(env, "deleted", async |env| env.get("DevMachine", "demo-cp-0").is_none()).await;
+    };
+    restore_after(loss, &WORKER).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn restore_keeps_the_extra_disk_of_a_lost_machine() {
+    let loss = async |env: &Environment| {
+        let uid = env.get("DevMachine", "demo-cp-0").unwrap()["metadata"]["uid"].clone();
+        let root = names::root_volume(NAMESPACE, "demo-cp-0", uid.as_str().unwrap(), false);
+        env.host().simulated.remove_domain("default.demo-cp-0");
+        env.host().simulated.remove_volume(&root);
+    };
+    restore_after(loss, &[("demo-cp-0", 1), WORKER[0], WORKER[1]]).await;
 }

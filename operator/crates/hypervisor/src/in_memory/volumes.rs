@@ -50,10 +50,7 @@ impl State {
         }
         self.volumes.retain(|name, _| volumes().all(|(_, copy)| copy != name));
         for DiskCopies { domain, owner, .. } in machines {
-            self.domains
-                .get(domain)
-                .ok_or_else(|| CallError::NotFound(format!("domain {domain}")))?
-                .check_owner(owner)?;
+            self.domains.get(domain).map(|found| found.check_owner(owner)).transpose()?;
         }
         self.check_space()?;
         let copies = volumes().map(|(volume, copy)| {

@@ -44,12 +44,12 @@ impl Session {
     fn copy_at_once(&self, pool: &StoragePool, machines: &[DiskCopies]) -> Result<(), HypervisorError> {
         let (mut running, mut off) = (Vec::new(), Vec::new());
         for machine in machines {
-            let name = &machine.domain;
-            let domain = self
-                .owned_domain(name, &machine.owner)?
-                .ok_or_else(|| self.not_found(format!("domain {name}")))?;
+            let Some(domain) = self.owned_domain(&machine.domain, &machine.owner)? else {
+                off.push((machine, None));
+                continue;
+            };
             match self.power(&domain)? {
-                PowerState::Off => off.push((machine, domain)),
+                PowerState::Off => off.push((machine, Some(domain))),
                 power => running.push((machine, domain, power)),
             }
         }
@@ -70,8 +70,9 @@ impl Session {
             self.for_all(&running, |(_, domain, _)| (self.machine_type.finish_disk_copies)(self, domain)),
         )?;
         off.iter().try_for_each(|(machine, domain)| {
-            self.copy_volumes(pool, machine, domain)?;
-            self.check_off(&machine.domain, domain)
+            self.copy_volumes(pool, machine, domain.as_ref())?;
+            let found = self.owned_domain(&machine.domain, &machine.owner)?;
+            found.map_or(Ok(()), |domain| self.check_off(&machine.domain, &domain))
         })
     }
 
@@ -80,12 +81,15 @@ impl Session {
         &self,
         pool: &StoragePool,
         machine: &DiskCopies,
-        domain: &Domain,
+        domain: Option<&Domain>,
     ) -> Result<(), HypervisorError> {
         let method = (self.machine_type.copy_method)(self);
         let format = if method == CopyMethod::Reflink { VolumeFormat::Raw } else { VolumeFormat::Qcow2 };
-        let overlay = self.active_overlay(pool, &machine.domain, domain)?;
-        for (position, (volume, copy)) in machine.volumes.iter().enumerate() {
+        let overlay = match domain.filter(|_| !machine.lacks_root) {
+            Some(domain) => self.active_overlay(pool, &machine.domain, domain)?,
+            None => None,
+        };
+        for ((volume, copy), position) in machine.volumes.iter().zip(usize::from(machine.lacks_root)..) {
             let volume = overlay.as_ref().filter(|_| position == 0).unwrap_or(volume);
             let source =
                 self.find_copy(pool, volume)?.ok_or_else(|| self.not_found(format!("volume {volume}")))?;

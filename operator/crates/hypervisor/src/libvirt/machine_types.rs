@@ -79,7 +79,7 @@ const CONTAINERS: MachineType = MachineType {
     delete_snapshot_data: Session::remove_container_snapshot,
     undefine_flags: 0,
     copy_method: |session| if session.has_reflinks() { CopyMethod::Reflink } else { CopyMethod::Full },
-    begin_disk_copies: Session::copy_volumes,
+    begin_disk_copies: |session, pool, machine, domain| session.copy_volumes(pool, machine, Some(domain)),
     finish_disk_copies: |_, _| Ok(()),
     volume_deleted: Session::unshare_image,
 };

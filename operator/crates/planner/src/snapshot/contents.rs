@@ -32,6 +32,26 @@ pub struct Contents {
     pub node_cidr: Ipv4Net,
     /// The machines that were nodes. The first is the control plane from whose data etcd is rebuilt.
     pub machines: Vec<Member>,
+    /// The disks that were left of machines which had lost another one. Only the snapshot before a restore has such.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rescued: Vec<RescuedDisk>,
+}
+
+/// A disk from which no machine can start. A user can export it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RescuedDisk {
+    #[serde(rename = "machineUID")]
+    pub machine_uid: String,
+    pub node_name: String,
+    /// 0 for the root disk, and from 1 for the extra disks.
+    pub position: usize,
+}
+
+impl RescuedDisk {
+    pub fn volume(&self, snapshot_uid: &str) -> String {
+        names::snapshot_volume(snapshot_uid, &self.machine_uid, self.position)
+    }
 }
 
 /// A machine of a snapshot.
@@ -64,7 +84,13 @@ impl Member {
 
 impl Contents {
     pub fn volumes(&self, snapshot_uid: &str) -> Vec<String> {
-        self.machines.iter().flat_map(|member| member.volumes(snapshot_uid)).collect()
+        let rescued = self.rescued.iter().map(|disk| disk.volume(snapshot_uid));
+        self.machines.iter().flat_map(|member| member.volumes(snapshot_uid)).chain(rescued).collect()
+    }
+
+    /// Returns true if no cluster can start from the snapshot, because the control plane was lost before it was taken.
+    pub fn is_partial(&self) -> bool {
+        self.control_planes().next().is_none()
     }
 
     pub fn control_planes(&self) -> impl Iterator<Item = &Member> {
@@ -92,6 +118,11 @@ impl Contents {
 
     /// Returns why a cluster with this spec on this host cannot run the snapshot's disks.
     pub fn mismatch(&self, spec: &DevClusterSpec, host: &str) -> Option<String> {
+        if self.is_partial() {
+            return Some(
+                "it has no control plane, because that was lost before the snapshot was taken: get the files on its disks with kubectl seedbed snapshot export".to_owned(),
+            );
+        }
         if host != self.host {
             return Some(format!(
                 "the snapshot is on host {}, and the cluster on {host}: use a cluster on that host, or move the snapshot with kubectl seedbed snapshot export and import",

@@ -9,4 +9,4 @@ pub mod take;
 #[cfg(test)]
 mod tests;
 
-pub use contents::{CONTENTS_KEY, Contents, Member};
+pub use contents::{CONTENTS_KEY, Contents, Member, RescuedDisk};
