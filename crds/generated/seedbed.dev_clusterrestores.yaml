@@ -72,6 +72,11 @@ spec:
                 required:
                 - name
                 type: object
+              skipUndoSnapshot:
+                description: |-
+                  If true, no snapshot of the present is taken, and all that the cluster has written since the snapshot is lost. Use it if the
+                  host has no space for another snapshot.
+                type: boolean
               snapshotRef:
                 description: "A `ClusterSnapshot` in the same namespace: of this cluster, or of one with the same keys, such as the source of a clone."
                 properties:
@@ -159,6 +164,24 @@ spec:
                   scripts.
                 nullable: true
                 type: string
+              reserved:
+                description: >-
+                  The share of the host that the machines of the snapshot need. No other cluster
+                  gets it while the restore runs.
+                nullable: true
+                properties:
+                  diskBytes:
+                    description: The size of all their disks, in bytes.
+                    format: int64
+                    type: integer
+                  memoryBytes:
+                    description: The memory of all machines, in bytes.
+                    format: int64
+                    type: integer
+                required:
+                - diskBytes
+                - memoryBytes
+                type: object
               stage:
                 description: "A stage of a restore. Known values: Stopping, Replacing, Starting."
                 maxLength: 63

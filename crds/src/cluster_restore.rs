@@ -37,6 +37,10 @@ pub struct ClusterRestoreSpec {
     pub cluster_ref: LocalReference,
     /// A `ClusterSnapshot` in the same namespace: of this cluster, or of one with the same keys, such as the source of a clone.
     pub snapshot_ref: LocalReference,
+    /// If true, no snapshot of the present is taken, and all that the cluster has written since the snapshot is lost. Use it if the
+    /// host has no space for another snapshot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_undo_snapshot: bool,
 }
 
 /// The observed state of a restore.
@@ -61,6 +65,19 @@ pub struct ClusterRestoreStatus {
     /// The `ClusterSnapshot` with the state before the restore. It stays until you delete it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo_snapshot: Option<String>,
+    /// The share of the host that the machines of the snapshot need. No other cluster gets it while the restore runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reserved: Option<ReservedCapacity>,
+}
+
+/// Memory and disk space of a host.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ReservedCapacity {
+    /// The memory of all machines, in bytes.
+    pub memory_bytes: i64,
+    /// The size of all their disks, in bytes.
+    pub disk_bytes: i64,
 }
 
 open_enum! {

@@ -37,7 +37,9 @@ mod upgrade_checks;
 
 pub use addon::Addon;
 pub use api_server::{AdmissionPlugins, ApiServer, Audit, EncryptionAtRest, OidcIssuer};
-pub use cluster_restore::{ClusterRestore, ClusterRestoreSpec, ClusterRestoreStatus, RestoreStage};
+pub use cluster_restore::{
+    ClusterRestore, ClusterRestoreSpec, ClusterRestoreStatus, ReservedCapacity, RestoreStage,
+};
 pub use cluster_snapshot::{
     ClusterSnapshot, ClusterSnapshotSpec, ClusterSnapshotStatus, ClusterSource, MachineSource, PoolSource,
 };

@@ -33,6 +33,9 @@ pub(crate) enum SnapshotCommand {
         /// The cluster to restore, if it is a clone of the snapshot's cluster.
         #[arg(long, value_name = "CLUSTER")]
         cluster: Option<String>,
+        /// Take no snapshot of the present, for example because the disk is full. All that was written since the snapshot is lost.
+        #[arg(long)]
+        no_undo: bool,
         #[command(flatten)]
         wait: WaitArgs,
     },

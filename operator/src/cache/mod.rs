@@ -12,7 +12,7 @@ use kube::core::DeserializeGuard;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Client, Resource, ResourceExt};
 use seedbed_crds::{
-    ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine, HypervisorHost,
+    ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine, DevMachineSpec, HypervisorHost,
     KubernetesRelease, LocalReference, NodePool,
 };
 use watch::SharedWatch;
@@ -218,6 +218,19 @@ impl ObjectCaches {
         release::find(releases.iter().filter_map(|r| r.0.as_ref().ok()), version, preferred).cloned()
     }
 
+    /// Returns the release from which a machine of the cluster boots.
+    pub fn release_of_machine(
+        &self,
+        cluster: &DevCluster,
+        spec: &DevMachineSpec,
+    ) -> Option<KubernetesRelease> {
+        match &spec.release_ref {
+            // Its disk and its kernel have to be of the same release.
+            Some(release) => self.release(&release.name).filter(|found| found.spec.version == spec.version),
+            None => self.release_for(cluster, &spec.version),
+        }
+    }
+
     /// Returns a reference to the release that the cluster uses for that version.
     pub fn release_ref(&self, cluster: &DevCluster, version: &str) -> Option<LocalReference> {
         self.release_for(cluster, version).map(|release| LocalReference { name: release.name_any() })
@@ -310,6 +323,25 @@ impl ObjectCaches {
         let key = cluster_key(&metadata::namespace(cluster), &metadata::name(cluster));
         let names = self.restore_index.get(&key).into_iter();
         names.filter_map(|(namespace, name)| find(&self.restores, Some(&namespace), &name))
+    }
+
+    /// Returns a restore that could start, and waits for another operation on the cluster.
+    pub fn queued_restore(&self, cluster: &DevCluster) -> Option<ClusterRestore> {
+        self.restores_of(cluster).find(restore::is_queued)
+    }
+
+    /// Returns the restores that have started and not ended on the host, each with its cluster.
+    pub fn active_restores_on(&self, host: &str) -> Vec<(ClusterRestore, DevCluster)> {
+        let all = self.restores.state();
+        let active = all
+            .iter()
+            .filter_map(|found| found.0.as_ref().ok())
+            .filter(|found| restore::stage(found).is_some());
+        let with_cluster = active.filter_map(|found| {
+            let cluster = self.cluster(&metadata::namespace(found), &found.spec.cluster_ref.name)?;
+            (cluster.host() == Some(host)).then(|| (found.clone(), cluster))
+        });
+        with_cluster.collect()
     }
 
     /// Returns the cluster's restore that has started and not ended, as far as the cache knows.

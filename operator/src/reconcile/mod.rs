@@ -8,6 +8,7 @@ pub mod failure;
 pub mod file_contents;
 pub mod finalizer;
 pub mod local_volumes;
+pub mod reservations;
 pub mod runner;
 pub mod snapshots;
 pub mod status_writer;

@@ -32,6 +32,7 @@ pub struct Source {
     snapshot: ClusterSnapshot,
     pub contents: Contents,
     pub keys: ClusterPki,
+    sizes: BTreeMap<String, Option<u64>>,
 }
 
 /// Reads the snapshot from the API server. Returns none if it does not exist.
@@ -90,7 +91,7 @@ pub async fn load(
         Err(error) => Ok(Err(Wait::unknown(Reason::HostUnreachable, error.to_string()))),
         Ok(sizes) => match sizes.iter().find(|(_, size)| size.is_none()) {
             Some((volume, _)) => unusable(&format!("the host no longer has volume {volume}")),
-            None => Ok(Ok(Source { snapshot, contents, keys })),
+            None => Ok(Ok(Source { snapshot, contents, keys, sizes })),
         },
     }
 }
@@ -109,6 +110,12 @@ pub async fn volume_sizes(
 }
 
 impl Source {
+    /// Returns the space that each disk of the member takes, the root disk first.
+    pub fn disk_bytes(&self, member: &Member) -> Vec<u64> {
+        let volumes = member.volumes(&metadata::uid(&self.snapshot));
+        volumes.iter().map(|volume| self.sizes.get(volume).copied().flatten().unwrap_or(0)).collect()
+    }
+
     /// Returns the members for which none of the machines was created.
     pub fn missing<'a>(&'a self, machines: &'a [DevMachine]) -> impl Iterator<Item = &'a Member> {
         let taken = |member: &Member| {

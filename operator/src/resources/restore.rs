@@ -28,6 +28,13 @@ pub fn stage(restore: &ClusterRestore) -> Option<RestoreStage> {
     restore.status.as_ref()?.stage.filter(|_| result(restore).is_none())
 }
 
+pub fn is_queued(restore: &ClusterRestore) -> bool {
+    restore.metadata.deletion_timestamp.is_none()
+        && restore
+            .condition(condition::SUCCEEDED)
+            .is_some_and(|found| found.reason == Reason::Queued.as_str())
+}
+
 /// Returns the UID of the cluster on which the restore has started.
 pub fn started_on(restore: &ClusterRestore) -> Option<&str> {
     restore.status.as_ref()?.cluster_uid.as_deref()

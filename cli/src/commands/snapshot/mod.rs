@@ -43,8 +43,8 @@ pub(super) async fn snapshot(
         SnapshotCommand::List { output: Some(format) } => {
             console.print_objects(*format, &seed.list::<ClusterSnapshot>().await?)
         }
-        SnapshotCommand::Restore { name, cluster, wait } => {
-            restore(seed, name, cluster.as_deref(), *wait, console).await
+        SnapshotCommand::Restore { name, cluster, no_undo, wait } => {
+            restore(seed, name, cluster.as_deref(), *no_undo, *wait, console).await
         }
         SnapshotCommand::Delete { names, wait } => {
             for name in names {
@@ -98,6 +98,7 @@ async fn restore(
     seed: &SeedCluster,
     name: &str,
     cluster: Option<&str>,
+    skip_undo_snapshot: bool,
     args: WaitArgs,
     console: &Console,
 ) -> Result<(), Error> {
@@ -110,7 +111,11 @@ async fn restore(
         return Err(Error::unexpected("DevCluster", format!("no {}/{cluster}", seed.namespace()), expected));
     }
     let reference = |name: &str| LocalReference { name: name.to_owned() };
-    let spec = ClusterRestoreSpec { cluster_ref: reference(cluster), snapshot_ref: reference(name) };
+    let spec = ClusterRestoreSpec {
+        cluster_ref: reference(cluster),
+        snapshot_ref: reference(name),
+        skip_undo_snapshot,
+    };
     let restore =
         create(seed, &ClusterRestore::new(&with_time(&format!("{cluster}-restore")), spec)).await?.name_any();
     let mut result = wait::<ClusterRestore>(seed, &restore, condition::SUCCEEDED, args, console).await;

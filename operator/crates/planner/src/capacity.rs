@@ -35,6 +35,14 @@ impl ResourceRequest {
             disk_bytes: self.disk_bytes.saturating_add(other.disk_bytes),
         }
     }
+
+    #[must_use]
+    pub fn minus(self, other: Self) -> Self {
+        Self {
+            memory_bytes: self.memory_bytes.saturating_sub(other.memory_bytes),
+            disk_bytes: self.disk_bytes.saturating_sub(other.disk_bytes),
+        }
+    }
 }
 
 /// What a machine or a cluster of a namespace requests.
@@ -112,7 +120,11 @@ impl<'a> Usage<'a> {
     }
 
     /// Returns the first resource that does not suffice for the claim.
-    pub fn shortage(&self, Claim { namespace, request }: Claim<'_>) -> Option<Shortage> {
+    pub fn shortage(&self, claim: Claim<'_>) -> Option<Shortage> {
+        self.shortages(claim).next()
+    }
+
+    fn shortages(&self, Claim { namespace, request }: Claim<'_>) -> impl Iterator<Item = Shortage> + use<> {
         let disk = with_overcommit(self.capacity.disk_bytes, self.capacity.disk_percent);
         let per_namespace = self.capacity.namespace_memory_bytes.unwrap_or(u64::MAX);
         [
@@ -121,7 +133,7 @@ impl<'a> Usage<'a> {
             (Resource::NamespaceMemory, per_namespace, self.memory_of(namespace), request.memory_bytes),
         ]
         .into_iter()
-        .find(|(_, limit, taken, request)| taken.saturating_add(*request) > *limit)
+        .filter(|(_, limit, taken, request)| taken.saturating_add(*request) > *limit)
         .map(|(resource, limit, taken, request)| Shortage {
             resource,
             limit,
@@ -192,6 +204,34 @@ pub fn check_wake(
         "the cluster needs {} of memory to wake, and host {host} has {} left for its namespace: hibernate or delete another cluster, or raise the host's memoryOvercommitPercent or memoryPerNamespace",
         display(memory_bytes),
         display(left),
+    ))
+}
+
+/// Checks whether the host has room for the machines of a snapshot. The cluster may keep what it `holds`, even of a host that has
+/// given out too much.
+pub fn check_restore(
+    host: &str,
+    capacity: &HostCapacity,
+    others: &[Claim<'_>],
+    holds: ResourceRequest,
+    needs: Claim<'_>,
+) -> Result<(), String> {
+    let grows = |shortage: &Shortage| {
+        shortage.request
+            > if shortage.resource == Resource::Disk { holds.disk_bytes } else { holds.memory_bytes }
+    };
+    let Some(shortage) = Usage::new(*capacity, others, &[]).shortages(needs).find(grows) else {
+        return Ok(());
+    };
+    let (resource, setting) = match shortage.resource {
+        Resource::Memory => ("memory", "memoryOvercommitPercent"),
+        Resource::Disk => ("disk space", "diskOvercommitPercent"),
+        Resource::NamespaceMemory => ("memory", "memoryPerNamespace"),
+    };
+    Err(format!(
+        "the machines of the snapshot need {} of {resource}, and host {host} has {} for this cluster: make room there, or raise the host's {setting}",
+        display(shortage.request),
+        display(shortage.left),
     ))
 }
 

@@ -1,6 +1,7 @@
 //! `ClusterRestore`: replaces the machines of a cluster by those of a snapshot.
 
 mod observe;
+mod preflight;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ use crate::kube_ext::metadata;
 use crate::reconcile::decision::{execute_decision, requeue_after};
 use crate::reconcile::delete::delete;
 use crate::reconcile::runner::run_controller;
-use crate::reconcile::{ControllerContext, failure, finalizer, snapshots};
+use crate::reconcile::{ControllerContext, failure, finalizer, reservations, snapshots};
 use crate::resources::{changes, restore};
 
 /// Runs the controller until `shutdown` is ready. It also reconciles a restore when machines or snapshots of its cluster change.
@@ -170,9 +171,11 @@ fn status(
     };
     let mut status = with_summary(restore, &summary, ctx);
     if observed.result.is_some() {
-        status.stage = None;
+        (status.stage, status.reserved) = (None, None);
     } else if let Lock::Ours(stage) = observed.lock {
         status.stage = Some(stage);
+        let request = scope.source.as_ref().map(|source| preflight::request(&source.contents));
+        status.reserved = request.map(reservations::to_status).or(status.reserved);
         status.cluster_uid = scope.cluster.as_ref().and_then(ResourceExt::uid).or(status.cluster_uid);
     }
     if observed.undo == OwnSnapshot::Complete {

@@ -7,9 +7,10 @@ use seedbed_crds::{ClusterRestore, DevCluster, DevMachine, NodePool, RestoreStag
 use seedbed_hypervisor::PowerState;
 use seedbed_planner::decision::Wait;
 use seedbed_planner::snapshot::Contents;
-use seedbed_planner::snapshot::restore::{Lock, NewMachine, OldMachine, RestoreObservation};
+use seedbed_planner::snapshot::restore::{Lock, NewMachine, OldMachine, OwnSnapshot, RestoreObservation};
 use seedbed_planner::{Observed, hibernation};
 
+use super::preflight::Preflight;
 use crate::cache::live;
 use crate::cluster_state::lock::{self, LockState};
 use crate::error::ReconcileError;
@@ -23,6 +24,8 @@ use crate::resources::{machine, restore, snapshot};
 
 /// How long a restore waits for a started node to become Ready. It may not have been Ready in the snapshot either.
 const NODE_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+/// How long a machine may take to start before another restore can take over.
+const START_PATIENCE: SignedDuration = SignedDuration::from_mins(5);
 
 /// What the effects need.
 #[derive(Default)]
@@ -74,10 +77,11 @@ pub async fn observe(
         obstacle: None,
         postponed: None,
         old: Vec::new(),
-        has_data: false,
+        needs_undo: false,
         undo: snapshot::progress(undo.as_ref()),
         missing: Vec::new(),
         new: Vec::new(),
+        queued: None,
     };
     match cluster.filter(|_| observed.result.is_none() && !observed.cluster_gone) {
         Some(cluster) => observe_cluster(restore, cluster, &mut observed, &mut scope, ctx).await?,
@@ -106,7 +110,11 @@ async fn observe_cluster(
     let (new, old): (Vec<_>, Vec<_>) =
         machines.into_iter().partition(|found| restore::has_created(restore, found));
     observed.new = new.iter().map(|found| new_machine(found, ctx)).collect();
-    observed.has_data = old.iter().any(machine::had_data);
+    observed.queued = ctx
+        .caches
+        .queued_restore(&cluster)
+        .filter(|found| found.uid() != restore.uid())
+        .map(|found| found.name_any());
     for found in &old {
         let is_stopping = observed.lock == Lock::Ours(RestoreStage::Stopping);
         let is_off = if is_stopping { is_off(found, &cluster, ctx).await } else { Observed::NOT_READ };
@@ -128,11 +136,55 @@ async fn observe_cluster(
         Ok(source) => {
             observed.obstacle = obstacle(&source, &cluster, scope, ctx).await?;
             observed.missing = source.missing(&new).map(|member| member.address_index).collect();
+            // Once the old machines are being deleted, there is only the way ahead.
+            if observed.obstacle.is_none() && is_before_replacement(observed) {
+                preflight(restore, &source, &cluster, observed, scope, ctx).await;
+            }
             scope.source = Some(source);
         }
         Err(why) => observed.obstacle = Some(why),
     }
     Ok(())
+}
+
+fn is_before_replacement(observed: &RestoreObservation) -> bool {
+    let stage = if let Lock::Ours(stage) = observed.lock { Some(stage) } else { observed.announced };
+    matches!(stage, None | Some(RestoreStage::Stopping))
+}
+
+async fn preflight(
+    restore: &ClusterRestore,
+    source: &Source,
+    cluster: &DevCluster,
+    observed: &mut RestoreObservation,
+    scope: &Scope,
+    ctx: &ControllerContext,
+) {
+    let Some(host) = ctx.caches.host_of(cluster) else {
+        observed.obstacle = Some(Wait::stalled(Reason::HostNotFound, missing_host(cluster)));
+        return;
+    };
+    let keeps_present = !restore.spec.skip_undo_snapshot;
+    let preflight = Preflight {
+        cluster,
+        host: &host,
+        source,
+        mounts: source
+            .contents
+            .machines
+            .iter()
+            .flat_map(|member| member.spec.machine.mounts.clone())
+            .collect(),
+        old: &scope.old,
+        wants_undo: keeps_present && observed.undo == OwnSnapshot::Missing,
+        ctx,
+    };
+    match preflight.run().await {
+        Ok(found) => {
+            (observed.obstacle, observed.needs_undo) = (found.obstacle, keeps_present && found.has_data);
+        }
+        Err(error) => observed.obstacle = Some(Wait::unknown(Reason::HostUnreachable, error.to_string())),
+    }
 }
 
 async fn postponed(cluster: &DevCluster, ctx: &ControllerContext) -> Result<Option<Wait>, ReconcileError> {
@@ -191,9 +243,14 @@ fn new_machine(machine: &DevMachine, ctx: &ControllerContext) -> NewMachine {
     let message = format!("{}: {message}", machine.name_any());
     let finished = machine::bootstrap(machine).and_then(|bootstrap| bootstrap.finished_at.as_ref());
     let is_overdue = finished.is_some_and(|at| ctx.clock.now().duration_since(at.0).abs() >= NODE_TIMEOUT);
+    let is_slow =
+        machine.creation_timestamp().is_some_and(|at| ctx.clock.now().duration_since(at.0) >= START_PATIENCE);
+    let is_stalled = machine.condition(condition::STALLED).is_some_and(|found| found.status == "True");
     match machine::is_bootstrapped(machine) {
         true if machine::is_working(machine) || is_overdue => NewMachine::Started,
         false if !machine::can_still_join(machine) => NewMachine::Failed(message),
+        _ if is_stalled => NewMachine::Stalled(message),
+        _ if is_slow => NewMachine::Slow(message),
         _ => NewMachine::Starting(message),
     }
 }

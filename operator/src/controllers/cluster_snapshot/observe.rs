@@ -7,6 +7,7 @@ use seedbed_crds::{ClusterRestore, ClusterSnapshot, DevCluster, DevMachine};
 use seedbed_hypervisor::{CopyMethod, HypervisorError};
 use seedbed_planner::decision::{RequeueHint, Wait};
 use seedbed_planner::snapshot::Contents;
+use seedbed_planner::snapshot::space::RESERVE_BYTES;
 use seedbed_planner::snapshot::take::{Disks, Lock, SnapshotDeletion, SnapshotObservation, State};
 use seedbed_planner::{Observed, names};
 
@@ -20,9 +21,6 @@ use crate::reconcile::snapshots::{name_before, volume_sizes};
 use crate::reconcile::{ControllerContext, finalizer};
 use crate::resources::cluster::is_initialized;
 use crate::resources::{machine, restore, snapshot};
-
-/// The space that a snapshot leaves to the machines. With reflinks, each of their next writes takes some.
-const RESERVE_BYTES: u64 = 1 << 30;
 
 /// What the effects and the status need.
 #[derive(Default)]

@@ -59,10 +59,5 @@ pub fn blocked_restore(
     ctx: &ControllerContext,
 ) -> Option<String> {
     upgrade.condition(condition::STALLED).filter(|stalled| stalled.status == "True")?;
-    let mut restores =
-        ctx.caches.restores_of(cluster).filter(|restore| restore.metadata.deletion_timestamp.is_none());
-    let queued = restores.find(|restore| {
-        restore.condition(condition::SUCCEEDED).is_some_and(|found| found.reason == Reason::Queued.as_str())
-    });
-    queued.map(|restore| restore.name_any())
+    ctx.caches.queued_restore(cluster).map(|restore| restore.name_any())
 }

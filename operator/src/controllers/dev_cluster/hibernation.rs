@@ -16,6 +16,7 @@ use crate::hosts::capacity::{claim, held, reported_capacity};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::decision::{RESYNC_INTERVAL, RETRY_INTERVAL};
+use crate::reconcile::reservations::Reservations;
 use crate::resources::cluster::{evaluate_schedules, hibernation_stage, missing_host};
 use crate::resources::machine;
 use crate::runtime::jitter;
@@ -106,7 +107,9 @@ fn reserve_memory(cluster: &DevCluster, ctx: &ControllerContext) -> Result<(), R
         held(claim(found, &machine::current_size(found)), is_waking || ctx.caches.holds_memory(found))
     });
     let memory = own.iter().map(|found| machine::current_size(found).memory_bytes()).sum();
-    capacity::check_wake(&name, &limits, &claims.collect::<Vec<_>>(), &metadata::namespace(cluster), memory)
+    let reservations = Reservations::on_host(&name, None, &ctx.caches);
+    let claims: Vec<_> = claims.chain(reservations.claims()).collect();
+    capacity::check_wake(&name, &limits, &claims, &metadata::namespace(cluster), memory)
         .map_err(|why| ReadySummary::Progressing(Reason::InsufficientCapacity, why))?;
     waking.insert(&uid, (), now);
     Ok(())

@@ -8,10 +8,18 @@ use super::scope::MachineScope;
 use crate::hosts::capacity::{claim, held, host_capacity, snapshot_claim};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
-use crate::resources::machine;
+use crate::reconcile::reservations::Reservations;
+use crate::resources::{machine, restore};
 
 /// Checks whether the host has the capacity for the machine, besides those that are allocated and those that come first.
 pub async fn check(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Result<(), String>> {
+    // The restore has checked that, and has reserved the room.
+    let active = ctx.caches.active_restore(&scope.cluster);
+    if !machine::is_allocated(&scope.machine)
+        && active.is_some_and(|found| restore::has_created(&found, &scope.machine))
+    {
+        return Observed::Known(Ok(()));
+    }
     let host_info = match scope.hypervisor.host().await {
         Ok(host_info) => host_info,
         Err(error) => return Observed::unknown(error.to_string()),
@@ -23,7 +31,9 @@ pub async fn check(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Re
         .partition(machine::is_allocated);
     waiting.retain(|other| comes_first(other, &scope.machine));
     waiting.sort_by_key(|m| (m.spec.role == MachineRole::Worker, creation_order(m)));
+    let reservations = Reservations::on_host(&scope.machine.spec.host_ref.name, None, &ctx.caches);
     let mut taken = claims(&allocated, ctx);
+    taken.extend(reservations.claims());
     taken.push(snapshot_claim(ctx.caches.snapshot_bytes(&scope.machine.spec.host_ref.name)));
     Observed::Known(capacity::check_fit(
         &metadata::name(&scope.host),

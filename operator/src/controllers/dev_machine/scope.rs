@@ -221,12 +221,7 @@ pub async fn load(
     let child = ctx.child_clients.client_for(&cluster, stored.as_ref()).await;
     let child = unless_permanent(child, &mut child_error)?;
     let (_, owner, guest) = guest_of(&machine, &cluster, hypervisor.clone(), &ctx.clock);
-    let version = &machine.spec.version;
-    let release = match &machine.spec.release_ref {
-        // Its disk and its kernel have to be of the same release.
-        Some(release) => ctx.caches.release(&release.name).filter(|r| r.spec.version == *version),
-        None => ctx.caches.release_for(&cluster, version),
-    };
+    let release = ctx.caches.release_of_machine(&cluster, &machine.spec);
     let restore = ctx.caches.active_restore(&cluster).filter(|found| !restore::has_created(found, &machine));
     Ok(Some(MachineScope {
         restore: restore.as_ref().and_then(restore::stage),

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use seedbed_hypervisor::Hypervisor as _;
 use seedbed_planner::names;
 use seedbed_simulated_apiserver::Propagation;
+use seedbed_simulated_machines::Failure;
 use seedbed_simulation::objects::{clone, restore, snapshot};
 
 use super::snapshots::{copies, has, machines, restore_to, until_nodes, until_reason, with_snapshot, write};
@@ -170,4 +172,105 @@ async fn restore_keeps_the_extra_disk_of_a_lost_machine() {
         env.host().simulated.remove_volume(&root);
     };
     restore_after(loss, &[("demo-cp-0", 1), WORKER[0], WORKER[1]]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn cluster_keeps_its_share_of_a_full_host_during_a_restore() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_snapshot(&env, 1).await;
+    limit_memory(&env, &json!("4Gi"));
+    env.create(cluster("other", "local", VERSION)).unwrap();
+    until(&env, "waiting", async |env| {
+        reason(env, "DevMachine", "other-cp-0", "Ready") == "InsufficientCapacity"
+    })
+    .await;
+    restore_to(&env, "back", "first").await;
+    until_nodes(&env, "demo", "2/2").await;
+    assert_eq!(reason(&env, "DevMachine", "other-cp-0", "Ready"), "InsufficientCapacity");
+}
+
+/// Asserts that a restore of `first` is refused with this message, and that no machine has noticed.
+async fn assert_refused(env: &Environment, name: &str, message: &str) {
+    let (uids, boots) = (machines(env, "/metadata/uid"), env.boot_count());
+    env.create(restore(name, "demo", "first")).unwrap();
+    sleep(Duration::from_mins(3)).await;
+    let found = condition(env, "ClusterRestore", name, "Succeeded").2;
+    assert!(found.contains(message), "{found}");
+    assert_eq!((machines(env, "/metadata/uid"), env.boot_count()), (uids, boots));
+    env.delete("ClusterRestore", name).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn restore_does_not_start_without_memory_or_release() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_snapshot(&env, 1).await;
+    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 0})).unwrap();
+    until(&env, "one machine", async |env| env.list("DevMachine").len() == 1).await;
+    limit_memory(&env, &json!("2Gi"));
+    assert_refused(&env, "large", "need 4.0Gi of memory").await;
+    limit_memory(&env, &Value::Null);
+    env.delete("KubernetesRelease", VERSION).unwrap();
+    assert_refused(&env, "old", "boot from a KubernetesRelease").await;
+}
+
+/// Creates `demo` and its snapshot `first`. All machines mount `/home/me/data`.
+async fn with_mount(env: &Environment) {
+    env.patch_spec("HypervisorHost", "local", &json!({"allowedMountPaths": ["/home/me"]})).unwrap();
+    let (mut demo, mut workers) = (cluster("demo", "local", VERSION), pool("demo-workers", "demo", 1));
+    let mounts = json!([{"hostPath": "/home/me/data", "nodePath": "/data"}]);
+    demo["spec"]["controlPlane"]["machine"]["mounts"] = mounts.clone();
+    workers["spec"]["machine"]["mounts"] = mounts;
+    env.create(demo).unwrap();
+    env.create(workers).unwrap();
+    until_nodes(env, "demo", "2/2").await;
+    env.create(snapshot("first", "demo")).unwrap();
+    until_reason(env, "ClusterSnapshot", "first", "AsExpected").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn restore_does_not_start_without_the_directory_of_a_mount() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_mount(&env).await;
+    env.host().simulated.set_directory_missing("/home/me/data", true);
+    assert_refused(&env, "renamed", "/home/me/data, which host local does not have").await;
+    env.host().simulated.set_directory_missing("/home/me/data", false);
+    env.patch_spec("HypervisorHost", "local", &json!({"allowedMountPaths": ["/srv"]})).unwrap();
+    assert_refused(&env, "forbidden", "does not allow /home/me/data").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn restore_that_does_not_end_gives_way_to_its_undo() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_snapshot(&env, 1).await;
+    env.host().machines.fail_jobs("default.demo-cp-0", 1, Failure::Hang);
+    env.create(restore("back", "demo", "first")).unwrap();
+    sleep(Duration::from_mins(3)).await;
+    let undo = env.get("ClusterRestore", "back").unwrap()["status"]["undoSnapshot"].clone();
+    env.create(restore("forth", "demo", undo.as_str().unwrap())).unwrap();
+    until_reason(&env, "ClusterRestore", "forth", "Restored").await;
+    assert_eq!(reason(&env, "ClusterRestore", "back", "Succeeded"), "RestoreFailed");
+    assert!(has(&env, "after"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_pool_is_restored_only_without_undo() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_snapshot(&env, 1).await;
+    let host = &env.host().simulated;
+    let mut filler = host.inventory_snapshot().volumes.remove(0);
+    filler.allocation_bytes = host.host().await.unwrap().pool_available_bytes - (500 << 20);
+    filler.name = "filler".to_owned();
+    host.put_volume("filler", Some(filler)).unwrap();
+    assert_refused(&env, "careful", "--no-undo").await;
+
+    let mut forced = restore("forced", "demo", "first");
+    forced["spec"]["skipUndoSnapshot"] = true.into();
+    env.create(forced).unwrap();
+    until_reason(&env, "ClusterRestore", "forced", "Restored").await;
+    assert!(has(&env, "before") && !has(&env, "after") && env.list("ClusterSnapshot").len() == 1);
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use ipnet::Ipv4Net;
 use seedbed_crds::{
-    DevClusterSpec, DevMachineSpec, KubeadmDocument, LocalReference, MachineRole, MachineSource, NodePoolSpec,
+    DevClusterSpec, DevMachineSpec, KubeadmDocument, LocalReference, MachineRole, MachineSize, MachineSource,
+    NodePoolSpec,
 };
 use serde::{Deserialize, Serialize};
 
@@ -73,6 +74,13 @@ pub struct Member {
 impl Member {
     pub fn pool(&self) -> Option<&str> {
         self.spec.pool_ref.as_ref().map(|pool| pool.name.as_str())
+    }
+
+    /// Returns the CPUs and the memory that it had, which a pool can have changed since its creation.
+    pub fn size(&self) -> MachineSize {
+        let resized =
+            self.annotations.get(names::SIZE_ANNOTATION).and_then(|text| serde_json::from_str(text).ok());
+        resized.unwrap_or_else(|| MachineSize::from(&self.spec.machine))
     }
 
     /// Returns the names of its volumes in the snapshot, the root disk first.

@@ -5,6 +5,7 @@
 
 mod contents;
 pub mod restore;
+pub mod space;
 pub mod take;
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,8 @@
 //! Decides the next effect on a restore.
 //!
-//! The machines are off before the snapshot of the present is taken, so that it has every write. They are deleted only while both
-//! snapshots are complete. Until then, a restore that fails or is deleted leaves the cluster as it was.
+//! A restore starts only if the machines of the snapshot can start. The old machines are off before the snapshot of the present is
+//! taken, so that it has every write. They are deleted only while both snapshots are complete. Until then, a restore that fails or is
+//! deleted leaves the cluster as it was.
 
 use seedbed_crds::RestoreStage as Stage;
 use seedbed_crds::conditions::Reason;
@@ -41,6 +42,10 @@ pub struct OldMachine {
 pub enum NewMachine {
     /// With the machine's name and message.
     Starting(String),
+    /// It has been starting for longer than is usual.
+    Slow(String),
+    /// It needs the user.
+    Stalled(String),
     Failed(String),
     Started,
 }
@@ -63,12 +68,14 @@ pub struct RestoreObservation {
     /// Why it must not start now, although it could continue.
     pub postponed: Option<Wait>,
     pub old: Vec<OldMachine>,
-    /// Whether any of the old machines is a node with a disk.
-    pub has_data: bool,
+    /// Whether the old machines have a disk with data, which the user has not given up.
+    pub needs_undo: bool,
     pub undo: OwnSnapshot,
     /// The address indices of the snapshot's machines that are not created yet.
     pub missing: Vec<u32>,
     pub new: Vec<NewMachine>,
+    /// Another restore of the cluster, which waits only for this one.
+    pub queued: Option<String>,
 }
 
 crate::effect::effects! {
@@ -130,7 +137,7 @@ pub fn decide(observed: &RestoreObservation) -> Decision {
         Lock::Ours(stage) if observed.announced != Some(*stage) => progress("preparing the next stage"),
         Lock::Ours(Stage::Stopping) => stop(observed),
         Lock::Ours(Stage::Replacing) => replace(observed),
-        Lock::Ours(Stage::Starting) => start(&observed.new),
+        Lock::Ours(Stage::Starting) => start(observed),
     }
 }
 
@@ -150,11 +157,11 @@ fn stop(observed: &RestoreObservation) -> Decision {
         }
     }
     match &observed.undo {
-        OwnSnapshot::Missing if observed.has_data => Decision::Run(Effect::CreateUndoSnapshot),
+        OwnSnapshot::Missing if observed.needs_undo => Decision::Run(Effect::CreateUndoSnapshot),
         OwnSnapshot::Pending(message) => progress(format!("taking a snapshot of the present: {message}")),
-        OwnSnapshot::Stalled(message) => {
-            fail(format!("cannot take a snapshot of the present: {message}; the cluster was not changed"))
-        }
+        OwnSnapshot::Stalled(message) => fail(format!(
+            "cannot take a snapshot of the present, which --no-undo (spec.skipUndoSnapshot) would give up: {message}; the cluster was not changed"
+        )),
         OwnSnapshot::Missing | OwnSnapshot::Complete => Decision::Run(Effect::RecordStage(Stage::Replacing)),
     }
 }
@@ -174,18 +181,36 @@ fn replace(observed: &RestoreObservation) -> Decision {
     }
 }
 
-fn start(machines: &[NewMachine]) -> Decision {
-    let mut starting = None;
-    for machine in machines {
+fn start(observed: &RestoreObservation) -> Decision {
+    let (mut starting, mut stuck) = (None, None);
+    for machine in &observed.new {
         match machine {
             NewMachine::Failed(message) => {
                 return fail(format!("the machines were replaced, and one did not start: {message}"));
             }
+            NewMachine::Stalled(message) => stuck = Some((message, true)),
+            NewMachine::Slow(message) => stuck = stuck.or(Some((message, false))),
             NewMachine::Starting(message) => starting = starting.or(Some(message)),
             NewMachine::Started => {}
         }
     }
-    starting.map_or_else(|| Decision::Run(Effect::RecordResult(SUCCEEDED.to_owned())), progress)
+    match (stuck, &observed.queued) {
+        // That one is probably the way back.
+        (Some((message, _)), Some(next)) => fail(format!(
+            "the machines were replaced, and ClusterRestore {next} took over while one did not start: {message}"
+        )),
+        (Some((message, stalled)), None) => {
+            let message = format!("{message}; to give up, restore another snapshot");
+            Decision::Wait(Wait {
+                stalled,
+                requeue: RequeueHint::Soon,
+                ..Wait::new(Reason::Restoring, message)
+            })
+        }
+        (None, _) => {
+            starting.map_or_else(|| Decision::Run(Effect::RecordResult(SUCCEEDED.to_owned())), progress)
+        }
+    }
 }
 
 fn progress(message: impl Into<String>) -> Decision {

@@ -118,7 +118,7 @@ fn decide_pending(observed: &SnapshotObservation, disks: &Disks) -> Decision {
         _ if !disks.copied && disks.needed_bytes > disks.available_bytes => stalled(
             Reason::InsufficientCapacity,
             format!(
-                "the host's storage pool has {} free, and the snapshot needs {}: delete snapshots or clusters",
+                "the host's storage pool has {} free, and the snapshot needs {}: free some space on the host",
                 display(disks.available_bytes),
                 display(disks.needed_bytes)
             ),

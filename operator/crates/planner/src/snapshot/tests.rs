@@ -53,10 +53,11 @@ fn restoring(stage: Stage) -> RestoreObservation {
         obstacle: None,
         postponed: None,
         old: vec![OldMachine { name: "a".into(), is_off: Observed::Known(true), deleting: false }],
-        has_data: true,
+        needs_undo: true,
         undo: OwnSnapshot::Complete,
         missing: vec![11],
         new: Vec::new(),
+        queued: None,
     }
 }
 
@@ -94,4 +95,21 @@ fn one_failed_machine_ends_the_restore() {
     assert!(
         matches!(decision, Decision::Run(restore::Effect::RecordResult(message)) if message.ends_with("b: no etcd"))
     );
+}
+
+#[test]
+fn only_a_restore_that_is_stuck_gives_way_to_the_next() {
+    let with = |machine| {
+        restore::decide(&RestoreObservation {
+            new: vec![machine],
+            queued: Some("undo".into()),
+            ..restoring(Stage::Starting)
+        })
+    };
+    assert_eq!(reason(with(NewMachine::Starting("a".into()))), Some(Reason::Restoring));
+    for machine in [NewMachine::Slow("a".into()), NewMachine::Stalled("a".into())] {
+        assert!(
+            matches!(with(machine), Decision::Run(restore::Effect::RecordResult(message)) if message.contains("undo took over"))
+        );
+    }
 }
