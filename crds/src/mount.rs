@@ -25,3 +25,10 @@ pub struct Mount {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub read_only: bool,
 }
+
+impl Mount {
+    /// Returns true if the directory with the SSH keys of the node's user is the host's because of this mount.
+    pub fn covers_ssh_keys(&self) -> bool {
+        std::path::Path::new("/home/debian/.ssh").starts_with(&self.node_path)
+    }
+}

@@ -90,6 +90,8 @@ impl MachineConfig<'_> {
                 .flat_map(|s| s.authorized_keys.clone())
                 .collect(),
             keeps_host_keys: self.source.is_some_and(|source| source.node_cidr == self.node_cidr.to_string()),
+            // A new disk gets its mounts after cloud-init. That of a snapshot mounts them at boot.
+            is_home_mounted: self.source.is_some() && self.mounts.iter().any(Mount::covers_ssh_keys),
         };
         Ok(cidata::image(&cloud_init.files()?)?)
     }

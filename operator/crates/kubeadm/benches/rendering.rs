@@ -50,6 +50,7 @@ fn machines(c: &mut Criterion) {
         fqdn: "demo-workers-0.demo.default.seedbed".into(),
         ssh_authorized_keys: vec!["ssh-ed25519 AAAA someone@example".into()],
         keeps_host_keys: false,
+        is_home_mounted: false,
     };
     c.bench_function("create cloud-init image", |b| {
         b.iter(|| cidata::image(&black_box(&instance).files().unwrap()).unwrap());

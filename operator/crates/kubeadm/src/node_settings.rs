@@ -1,6 +1,6 @@
 //! The job that gives a running node other SSH keys and settings of containerd.
 
-use seedbed_crds::Containerd;
+use seedbed_crds::{Containerd, Mount};
 use seedbed_guest_agent::GuestFile;
 
 use crate::containerd::{self, ContainerdError, PROXY_DROP_IN, REGISTRY_HOSTS_DIR, TRUSTED_CAS_DIR};
@@ -16,6 +16,7 @@ const SCRIPT: &str = include_str!("node_settings.sh");
 pub fn render(
     token: &str,
     authorized_keys: &[String],
+    mounts: &[Mount],
     settings: &Containerd,
     user_paths: &[&str],
 ) -> Result<JobFiles, ContainerdError> {
@@ -31,8 +32,9 @@ pub fn render(
         lines(authorized_keys.iter().map(|key| key.trim_end())),
     ));
     files.push(GuestFile::public(format!("{input}/user-paths"), lines(user_paths.iter().copied())));
+    let is_home_mounted = mounts.iter().any(Mount::covers_ssh_keys);
     let script = format!(
-        "{FIRST_LINE}input='{input}' root='' hosts='{REGISTRY_HOSTS_DIR}' authorities='{TRUSTED_CAS_DIR}' proxy='{PROXY_DROP_IN}'\n{SCRIPT}"
+        "{FIRST_LINE}input='{input}' root='' hosts='{REGISTRY_HOSTS_DIR}' authorities='{TRUSTED_CAS_DIR}' proxy='{PROXY_DROP_IN}' is_home_mounted={is_home_mounted}\n{SCRIPT}"
     );
     Ok(JobFiles { files, script })
 }

@@ -13,6 +13,14 @@ until [ -e "$root/run/cloud-init/result.json" ] || [ -e "$root/run/cloud-init/di
   sleep 0.5
 done
 
+# The home directory is the host's. A key in its authorized_keys could log in to the host, so the keys get a file of the node.
+keys_apart=/etc/ssh/seedbed-keys
+keep_keys_apart() {
+  install -D -m 644 "$input/keys" "$root$keys_apart/debian"
+  install -D -m 644 /dev/stdin "$root/etc/ssh/sshd_config.d/60-seedbed-keys.conf" <<<"AuthorizedKeysFile .ssh/authorized_keys $keys_apart/%u"
+  systemctl try-reload-or-restart ssh.service
+}
+
 # Replaces the keys that came from the spec. Those that somebody added in another way stay.
 update_keys() {
   local folder=$root/home/debian/.ssh ours=$state/authorized-keys
@@ -20,6 +28,8 @@ update_keys() {
   # The record comes first, so that it names every key that an interrupted job may have written.
   cat "$input/keys" >>"$ours"
   sync "$ours"
+  if $is_home_mounted; then keep_keys_apart; return; fi
+  rm -f "$root$keys_apart/debian"
   grep -oE 'AAAA[A-Za-z0-9+/]*' "$ours" >"$input/old" || true
   install -d -m 700 "$folder"
   touch "$folder/authorized_keys"

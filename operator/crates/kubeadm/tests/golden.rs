@@ -81,6 +81,7 @@ fn cloud_init() {
         fqdn: "demo-cp-0.demo.default.seedbed".into(),
         ssh_authorized_keys: vec!["ssh-ed25519 AAAA someone@example".into()],
         keeps_host_keys: false,
+        is_home_mounted: false,
     }
     .files()
     .unwrap();

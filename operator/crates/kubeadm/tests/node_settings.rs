@@ -6,6 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use seedbed_crds::Mount;
 use seedbed_kubeadm::{containerd, node_settings};
 use serde_json::{Value, json};
 
@@ -45,9 +46,20 @@ impl Guest {
 
     /// Runs the job. Returns true if it restarted containerd.
     fn update(&self, keys: &[&str], settings: Value, user_paths: &[&str]) -> bool {
+        self.update_with_mounts(keys, &[], settings, user_paths)
+    }
+
+    fn update_with_mounts(
+        &self,
+        keys: &[&str],
+        mounts: &[Mount],
+        settings: Value,
+        user_paths: &[&str],
+    ) -> bool {
         let keys: Vec<String> = keys.iter().map(|key| (*key).to_owned()).collect();
-        let job = node_settings::render("t", &keys, &serde_json::from_value(settings).unwrap(), user_paths)
-            .unwrap();
+        let job =
+            node_settings::render("t", &keys, mounts, &serde_json::from_value(settings).unwrap(), user_paths)
+                .unwrap();
         for file in job.files {
             self.write(&file.path, file.content);
         }
@@ -82,6 +94,24 @@ fn keys_of_the_spec_are_replaced_and_others_stay() {
     for _ in 0..2 {
         guest.update(&[], json!({}), &[]);
         assert_eq!(guest.read(KEYS).unwrap(), "ssh-rsa AAAAfirstByHand\n");
+    }
+}
+
+#[test]
+fn keys_never_reach_a_home_directory_of_the_host() {
+    for node_path in ["/home", "/home/debian", "/home/debian/.ssh"] {
+        let guest = Guest::new(json!({}));
+        let mount = Mount { host_path: "/home/me".into(), node_path: node_path.into(), read_only: false };
+        guest.update_with_mounts(&["ssh-rsa AAAAcolleague"], &[mount], json!({}), &[]);
+        assert_eq!(guest.read(KEYS).unwrap(), "ssh-rsa AAAAfirst a@b\n");
+        assert_eq!(guest.read("/etc/ssh/seedbed-keys/debian").unwrap(), "ssh-rsa AAAAcolleague\n");
+
+        // A clone can lack the mount.
+        guest.update(&[], json!({}), &[]);
+        assert_eq!(
+            (guest.read(KEYS).unwrap(), guest.read("/etc/ssh/seedbed-keys/debian")),
+            (String::new(), None)
+        );
     }
 }
 

@@ -207,6 +207,6 @@ fn settings_job(scope: &MachineScope, token: &str) -> Result<JobFiles, Reconcile
     let containerd = scope.config.containerd(spec.containerd.as_ref(), allocations.node_cidr);
     let keys = spec.ssh.clone().unwrap_or_default().authorized_keys;
     let paths: Vec<_> = scope.files().map(|file| file.path.as_str()).collect();
-    node_settings::render(token, &keys, &containerd, &paths)
+    node_settings::render(token, &keys, &scope.machine.spec.machine.mounts, &containerd, &paths)
         .map_err(|error| ReconcileError::step(StepKind::Render, error))
 }

@@ -22,6 +22,8 @@ pub struct CloudInit {
     pub ssh_authorized_keys: Vec<String>,
     /// Whether the disk has SSH host keys that stay, because clients know them.
     pub keeps_host_keys: bool,
+    /// Whether the home directory can be that of the host when cloud-init runs. It then has to leave the user and the keys alone.
+    pub is_home_mounted: bool,
 }
 
 /// A file of the `NoCloud` data source.
@@ -44,7 +46,9 @@ impl CloudInit {
             "ssh_pwauth": false,
             "disable_root": true,
         });
-        if !self.ssh_authorized_keys.is_empty() {
+        if self.is_home_mounted {
+            user_data["users"] = json!([]);
+        } else if !self.ssh_authorized_keys.is_empty() {
             user_data["ssh_authorized_keys"] = json!(self.ssh_authorized_keys);
         }
         if self.keeps_host_keys {

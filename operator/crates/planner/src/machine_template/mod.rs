@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use seedbed_crds::{
     Containerd, DevCluster, DevClusterSpec, DevMachine, DevMachineSpec, KubeadmDocument, MachineResources,
-    MachineRole, NodeFile, NodePoolSpec,
+    MachineRole, Mount, NodeFile, NodePoolSpec,
 };
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -33,9 +33,13 @@ pub struct Template<'a> {
 
 impl Template<'_> {
     pub fn annotations(&self) -> BTreeMap<String, String> {
+        let machine = self.pool.map_or(&self.cluster.control_plane.machine, |pool| &pool.machine);
+        // The mount hides the keys that cloud-init writes, so the machine has yet to get them.
+        let hides_keys = self.cluster.ssh.is_some() && machine.mounts.iter().any(Mount::covers_ssh_keys);
+        let settings = if hides_keys { digest(&json!("hidden keys")) } else { settings_hash(self.cluster) };
         BTreeMap::from([
             (TEMPLATE_ANNOTATION.to_owned(), self.hash()),
-            (SETTINGS_ANNOTATION.to_owned(), settings_hash(self.cluster)),
+            (SETTINGS_ANNOTATION.to_owned(), settings),
         ])
     }
 
