@@ -7,7 +7,7 @@ use kube::{Api, Resource, ResourceExt};
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{
     ClusterRestore, ClusterSnapshot, ClusterSnapshotSpec, DesiredPowerState, DevCluster, DevMachine,
-    DevMachineSpec, LocalReference, MachineSource, NetworkConnection, NodePool,
+    DevMachineSpec, LocalReference, MachineSource, Mount, NetworkConnection, NodePool,
 };
 use seedbed_hypervisor::{Hypervisor, HypervisorError};
 use seedbed_pki::ClusterPki;
@@ -20,7 +20,7 @@ use crate::cluster_state::lock::Operation;
 use crate::cluster_state::snapshot_secret;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
-use crate::reconcile::ControllerContext;
+use crate::reconcile::{ControllerContext, file_contents};
 use crate::resources::cluster::{host_ref, missing_host};
 use crate::resources::{machine, snapshot};
 
@@ -136,6 +136,13 @@ impl Source {
         restore: Option<&ClusterRestore>,
         ctx: &ControllerContext,
     ) -> Result<(), ReconcileError> {
+        let mounts = mounts_of(cluster, pool);
+        let member = &if member.spec.machine.mounts == mounts {
+            member.clone()
+        } else {
+            let files = file_contents::read(cluster, pool, ctx).await?.contents.unwrap_or_default();
+            self.contents.with_mounts(member, mounts, &files)
+        };
         let source = self.contents.source(member, &self.snapshot.name_any(), &metadata::uid(&self.snapshot));
         let spec = DevMachineSpec {
             cluster_ref: LocalReference { name: cluster.name_any() },
@@ -162,6 +169,12 @@ impl Source {
             .map(drop)
             .map_err(|error| ReconcileError::api(format!("DevMachine {}: create", machine.name_any()), error))
     }
+}
+
+/// Returns the mounts of a machine from a snapshot. They follow the spec, because the directories are not part of the snapshot, and a
+/// clone must not write to those of its source unasked.
+pub fn mounts_of<'a>(cluster: &'a DevCluster, pool: Option<&'a NodePool>) -> &'a [Mount] {
+    &pool.map_or(&cluster.spec.control_plane.machine, |pool| &pool.spec.machine).mounts
 }
 
 /// Returns the name of the snapshot that an operation takes before it changes its cluster.

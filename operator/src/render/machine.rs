@@ -114,6 +114,7 @@ impl MachineConfig<'_> {
             api_server,
             etcd_address: ipam::address(&self.node_cidr, source.etcd_address_index).unwrap_or(api_server),
             control_planes: source.control_plane_count,
+            mounts: self.mounts.to_vec(),
             old: Location {
                 node_cidr: source.node_cidr.clone(),
                 endpoint: source.endpoint.clone(),

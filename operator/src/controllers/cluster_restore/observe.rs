@@ -165,16 +165,13 @@ async fn preflight(
         return;
     };
     let keeps_present = !restore.spec.skip_undo_snapshot;
+    let members = source.contents.machines.iter();
+    let pools = members.map(|member| scope.pool_for(member.pool()?, &source.contents));
     let preflight = Preflight {
         cluster,
         host: &host,
         source,
-        mounts: source
-            .contents
-            .machines
-            .iter()
-            .flat_map(|member| member.spec.machine.mounts.clone())
-            .collect(),
+        mounts: pools.flat_map(|pool| snapshots::mounts_of(cluster, pool)).cloned().collect(),
         old: &scope.old,
         wants_undo: keeps_present && observed.undo == OwnSnapshot::Missing,
         ctx,

@@ -274,3 +274,27 @@ async fn full_pool_is_restored_only_without_undo() {
     until_reason(&env, "ClusterRestore", "forced", "Restored").await;
     assert!(has(&env, "before") && !has(&env, "after") && env.list("ClusterSnapshot").len() == 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn clone_has_the_mounts_of_its_own_spec_and_keeps_its_workers() {
+    let env = environment();
+    let _operator = env.start_operator();
+    with_mount(&env).await;
+    let [mut copy, workers] = clone("try", "first", VERSION, 1);
+    let read_only = json!([{"hostPath": "/home/me/copy", "nodePath": "/data", "readOnly": true}]);
+    copy["spec"]["controlPlane"]["machine"]["mounts"] = read_only.clone();
+    env.create(copy).unwrap();
+    env.create(workers).unwrap();
+    let check = async || {
+        sleep(Duration::from_mins(10)).await;
+        until_nodes(&env, "try", "2/2").await;
+        let spec = |name| env.get("DevMachine", name).unwrap()["spec"].clone();
+        assert_eq!(spec("try-cp-0")["machine"]["mounts"], read_only);
+        assert!(spec("try-workers-0")["machine"]["mounts"].is_null());
+        assert_eq!(spec("try-workers-0")["source"]["nodeName"], "demo-workers-0");
+    };
+    check().await;
+    env.create(restore("reset", "try", "first")).unwrap();
+    until_reason(&env, "ClusterRestore", "reset", "Restored").await;
+    check().await;
+}

@@ -2,8 +2,10 @@
 
 use std::net::Ipv4Addr;
 
+use seedbed_crds::Mount;
+
 use crate::job::JobFiles;
-use crate::shell;
+use crate::{mounts, shell};
 
 /// The first line of the job's script.
 pub const FIRST_LINE: &str = "job='resume'\n";
@@ -44,6 +46,7 @@ pub struct Resume {
     /// The address of the first control plane.
     pub etcd_address: Ipv4Addr,
     pub control_planes: u32,
+    pub mounts: Vec<Mount>,
     /// What the disks name.
     pub old: Location,
     pub new: Location,
@@ -79,6 +82,7 @@ pub fn render(input: &Resume) -> JobFiles {
         &variables,
         include_str!("../functions.sh"),
         READDRESS,
+        &mounts::render_update(&input.mounts),
         include_str!("etcd.sh"),
         include_str!("resume.sh"),
     ];

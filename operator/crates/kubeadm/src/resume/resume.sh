@@ -91,6 +91,7 @@ phase stop
 # Objects name the source's nodes until their controllers have noticed.
 [ "$old_cidr" = "$node_cidr" ] || ip route replace unreachable "$old_cidr"
 stop_node
+update_mounts
 if $moves; then
   phase addresses
   readdress_files

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use ipnet::Ipv4Net;
 use seedbed_crds::{
     DevClusterSpec, DevMachineSpec, KubeadmDocument, LocalReference, MachineRole, MachineSize, MachineSource,
-    NodePoolSpec,
+    Mount, NodePoolSpec,
 };
 use serde::{Deserialize, Serialize};
 
+use crate::machine_template::{FileContents, Template};
 use crate::{ipam, names};
 
 /// The key of [`Contents`] in the snapshot's Secret.
@@ -124,6 +125,26 @@ impl Contents {
         }
     }
 
+    /// Returns the member with other mounts, which the job that resumes it applies. If it matched its template, it still does, so
+    /// that its pool does not replace it. `files` has the contents of that template's files.
+    pub fn with_mounts(&self, member: &Member, mounts: &[Mount], files: &FileContents) -> Member {
+        let hash = |mounts: &[Mount]| {
+            let mut cluster = self.cluster.clone();
+            let mut pool = member.pool().and_then(|name| self.pools.get(name)).cloned();
+            pool.as_mut().map_or(&mut cluster.control_plane.machine, |pool| &mut pool.machine).mounts =
+                mounts.to_vec();
+            Template { cluster: &cluster, pool: pool.as_ref(), contents: files }.hash()
+        };
+        let mut changed = member.clone();
+        changed.spec.machine.mounts = mounts.to_vec();
+        if let Some(found) = changed.annotations.get_mut(names::TEMPLATE_ANNOTATION)
+            && *found == hash(&member.spec.machine.mounts)
+        {
+            *found = hash(mounts);
+        }
+        changed
+    }
+
     /// Returns why a cluster with this spec on this host cannot run the snapshot's disks.
     pub fn mismatch(&self, spec: &DevClusterSpec, host: &str) -> Option<String> {
         if self.is_partial() {
@@ -157,8 +178,7 @@ impl Contents {
             ("kubeadm", old_patches.eq(new_patches)),
             (
                 "controlPlane.machine",
-                (old.disk.bytes(), &old.extra_disks, &old.mounts)
-                    == (new.disk.bytes(), &new.extra_disks, &new.mounts),
+                (old.disk.bytes(), &old.extra_disks) == (new.disk.bytes(), &new.extra_disks),
             ),
         ];
         if let Some((field, _)) = fields.iter().find(|(_, is_same)| !is_same) {
