@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use crate::output::Format;
+use crate::{blueprint::parse_mount, output::Format};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SnapshotCommand {
@@ -66,6 +66,7 @@ pub(crate) enum SnapshotCommand {
 }
 
 #[derive(Debug, Args)]
+#[allow(clippy::struct_excessive_bools, reason = "each field is a flag")]
 pub(crate) struct CloneArgs {
     /// The cluster to copy, or snapshot/NAME.
     #[arg(value_name = "CLUSTER")]
@@ -78,6 +79,18 @@ pub(crate) struct CloneArgs {
     /// The address range of the clone's machines, as large as that of the source. Default: a free /24 of the host.
     #[arg(long, value_name = "CIDR")]
     pub(crate) node_cidr: Option<ipnet::Ipv4Net>,
+    /// Let the clone write to the directories that the source mounts. By default, it gets them read-only.
+    #[arg(long, conflicts_with = "no_mounts")]
+    pub(crate) share_mounts: bool,
+    /// Leave out the mounts of the source.
+    #[arg(long)]
+    pub(crate) no_mounts: bool,
+    /// Show a directory of this computer on all nodes, in place of the source's mount at that path (may be repeated).
+    #[arg(long = "mount", value_name = "DIRECTORY:PATH[:ro]", value_parser = parse_mount)]
+    pub(crate) mounts: Vec<serde_json::Value>,
+    /// Give the clone `spec.expireAfter` of the source, so that it is deleted at that age. By default, it does not expire.
+    #[arg(long)]
+    pub(crate) keep_expiry: bool,
     #[command(flatten)]
     pub(crate) wait: WaitArgs,
 }

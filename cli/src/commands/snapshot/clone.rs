@@ -1,14 +1,15 @@
 //! The command `cluster clone`.
 
-use ipnet::Ipv4Net;
-use kube::ResourceExt;
-use seedbed_crds::{
-    ClusterSource, DeletionPolicy, DevCluster, LocalReference, NodePool, NodePoolSpec, PoolSource,
-    conditions::condition,
-};
-use seedbed_planner::snapshot::Contents;
+use std::path::Path;
 
-use super::objects::{contents, create, delete, take, with_time};
+use kube::ResourceExt;
+use seedbed_crds::{DevCluster, Mount, NodePool, conditions::condition};
+use seedbed_seed::LOCAL_HOST;
+
+use super::{
+    clone_spec::{CloneOptions, InheritedMounts},
+    objects::{contents, create, delete, host, take, with_time},
+};
 use crate::{
     args::CloneArgs, console::Console, error::Error, objects::Key, seed_cluster::SeedCluster, waiting::Waiter,
 };
@@ -28,9 +29,10 @@ pub(crate) async fn clone(seed: &SeedCluster, args: &CloneArgs, console: &Consol
         Some(snapshot) => seed.get(snapshot).await?,
         None => take(seed, &args.source, &with_time(&args.source), args.wait, console).await?,
     };
+    let options = options(args);
     let created = async {
         let (contents, _) = contents(seed, &snapshot).await?;
-        let cluster = cluster(&contents, &snapshot.name_any(), name, args.node_cidr);
+        let cluster = options.cluster(&contents, &snapshot.name_any(), name);
         if let Some(why) = contents.mismatch(&cluster.spec, &contents.host) {
             let (object, message) = if contents.is_partial() {
                 (Key::of(&snapshot).for_kubectl(), why)
@@ -40,7 +42,11 @@ pub(crate) async fn clone(seed: &SeedCluster, args: &CloneArgs, console: &Consol
             return Err(Error::Unfinished { object, message });
         }
         let pools: Vec<_> =
-            contents.pools.iter().map(|(old, spec)| pool(&contents, old, spec, name)).collect();
+            contents.pools.iter().map(|(old, spec)| options.pool(&contents, old, spec, name)).collect();
+        let machines =
+            pools.iter().map(|pool| &pool.spec.machine).chain([&cluster.spec.control_plane.machine]);
+        let mounts: Vec<_> = machines.flat_map(|machine| machine.mounts.clone()).collect();
+        check_mounts(seed, &contents.host, &mounts, !options.mounts.is_empty()).await?;
         for pool in &pools {
             if seed
                 .api::<NodePool>()
@@ -57,19 +63,22 @@ pub(crate) async fn clone(seed: &SeedCluster, args: &CloneArgs, console: &Consol
                 ));
             }
         }
-        Ok((create(seed, &cluster).await?, pools))
+        Ok((create(seed, &cluster).await?, pools, options.notes(&contents)))
     };
     let created = created.await;
     let is_temporary = given.is_none() && !args.keep_snapshot;
     if created.is_err() && is_temporary {
         delete(seed, &snapshot.name_any(), args.wait, console).await?;
     }
-    let (cluster, pools) = created?;
+    let (cluster, pools, notes) = created?;
     let mut objects = vec![format!("DevCluster {name}")];
     for pool in &pools {
         objects.push(format!("NodePool {}", create(seed, pool).await?.name_any()));
     }
     console.print_step("created", &objects.join(", "));
+    for note in notes {
+        console.print_step("note", &note);
+    }
     let key = Key::of(&cluster);
     let pools = pools.iter().map(|pool| Key::new::<NodePool>(&key.namespace, &pool.name_any()));
     let keys: Vec<Key> = pools.chain([key.clone()]).collect();
@@ -84,28 +93,40 @@ pub(crate) async fn clone(seed: &SeedCluster, args: &CloneArgs, console: &Consol
     Ok(())
 }
 
-/// Returns the cluster of the snapshot without what only one cluster can have, and without requests that were meant for the source.
-fn cluster(contents: &Contents, snapshot: &str, name: &str, node_cidr: Option<Ipv4Net>) -> DevCluster {
-    let mut spec = contents.cluster.clone();
-    spec.source = Some(ClusterSource { snapshot_ref: LocalReference { name: snapshot.to_owned() } });
-    (spec.host_ref, spec.host_selector) = (Some(LocalReference { name: contents.host.clone() }), None);
-    (spec.network.node_cidr, spec.control_plane_endpoint) = (node_cidr.map(|cidr| cidr.to_string()), None);
-    (spec.paused, spec.power_state, spec.control_plane.recover_from) = (false, None, None);
-    spec.ports.clear();
-    spec.network.peers.clear();
-    spec.deletion_policy = DeletionPolicy::Delete;
-    if spec.version != contents.version {
-        (spec.version, spec.release_ref) = (contents.version.clone(), None);
+fn options(args: &CloneArgs) -> CloneOptions {
+    CloneOptions {
+        node_cidr: args.node_cidr,
+        inherited_mounts: match (args.share_mounts, args.no_mounts) {
+            (true, _) => InheritedMounts::Shared,
+            (_, true) => InheritedMounts::None,
+            _ => InheritedMounts::ReadOnly,
+        },
+        mounts: args.mounts.iter().filter_map(|mount| serde_json::from_value(mount.clone()).ok()).collect(),
+        keeps_expiry: args.keep_expiry,
     }
-    DevCluster::new(name, spec)
 }
 
-/// Returns the pool of the clone that takes the workers of this pool of the snapshot.
-pub(super) fn pool(contents: &Contents, old: &str, spec: &NodePoolSpec, cluster: &str) -> NodePool {
-    let suffix = old.strip_prefix(&format!("{}-", contents.name)).unwrap_or(old);
-    let source = Some(PoolSource { pool: old.to_owned() });
-    NodePool::new(
-        &format!("{cluster}-{suffix}"),
-        NodePoolSpec { cluster_ref: LocalReference { name: cluster.to_owned() }, source, ..spec.clone() },
-    )
+/// Fails unless the machines can mount their directories. The mounts of a control plane cannot be corrected afterwards.
+async fn check_mounts(
+    seed: &SeedCluster,
+    host_name: &str,
+    mounts: &[Mount],
+    has_own: bool,
+) -> Result<(), Error> {
+    let refused = |message| Err(Error::Unfinished { object: "nothing was created".to_owned(), message });
+    if seed.instance.is_none() || host_name != LOCAL_HOST {
+        let message = "the machines do not run on this computer, so --mount cannot give them its directories";
+        return if has_own { refused(message.to_owned()) } else { Ok(()) };
+    }
+    if let Some(Mount { host_path, node_path, .. }) =
+        mounts.iter().find(|mount| !Path::new(&mount.host_path).is_dir())
+    {
+        return refused(format!(
+            "the source mounts {host_path}, which this computer does not have: use --mount DIRECTORY:{node_path} or --no-mounts"
+        ));
+    }
+    if mounts.is_empty() {
+        return Ok(());
+    }
+    seedbed_planner::mounts::check(mounts, &host(seed, host_name).await?).or_else(refused)
 }

@@ -3,6 +3,7 @@
 
 mod archive;
 mod clone;
+mod clone_spec;
 mod objects;
 mod transfer;
 
@@ -196,7 +197,7 @@ async fn create_missing_pools(
             let pool = if cluster == contents.name {
                 NodePool::new(name, spec.clone())
             } else {
-                clone::pool(contents, name, spec, cluster)
+                clone_spec::CloneOptions::default().pool(contents, name, spec, cluster)
             };
             console.print_step(
                 "created",

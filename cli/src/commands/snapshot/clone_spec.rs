@@ -1,0 +1,175 @@
+//! Writes the objects of a clone, without what was meant only for the source.
+
+use std::collections::BTreeSet;
+
+use ipnet::Ipv4Net;
+use seedbed_crds::{
+    ClusterSource, DeletionPolicy, DevCluster, LocalReference, Mount, NodePool, NodePoolSpec, PoolSource,
+};
+use seedbed_planner::snapshot::Contents;
+
+/// What a clone gets of the mounts of its source.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum InheritedMounts {
+    /// The pods of a clone start by themselves, and would change the files of the source.
+    #[default]
+    ReadOnly,
+    Shared,
+    None,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct CloneOptions {
+    pub(super) node_cidr: Option<Ipv4Net>,
+    pub(super) inherited_mounts: InheritedMounts,
+    /// Mounts for all machines, each in place of an inherited one with the same path on the node.
+    pub(super) mounts: Vec<Mount>,
+    pub(super) keeps_expiry: bool,
+}
+
+impl CloneOptions {
+    /// Returns the cluster of the snapshot without what only one cluster can have, and without requests that were meant for the source.
+    pub(super) fn cluster(&self, contents: &Contents, snapshot: &str, name: &str) -> DevCluster {
+        let mut spec = contents.cluster.clone();
+        spec.source = Some(ClusterSource { snapshot_ref: LocalReference { name: snapshot.to_owned() } });
+        (spec.host_ref, spec.host_selector) = (Some(LocalReference { name: contents.host.clone() }), None);
+        (spec.network.node_cidr, spec.control_plane_endpoint) =
+            (self.node_cidr.map(|cidr| cidr.to_string()), None);
+        (spec.paused, spec.power_state, spec.control_plane.recover_from) = (false, None, None);
+        spec.ports.clear();
+        spec.network.peers.clear();
+        spec.deletion_policy = DeletionPolicy::Delete;
+        spec.expire_after = spec.expire_after.filter(|_| self.keeps_expiry);
+        spec.control_plane.machine.mounts = self.mounts_instead_of(&spec.control_plane.machine.mounts);
+        if spec.version != contents.version {
+            (spec.version, spec.release_ref) = (contents.version.clone(), None);
+        }
+        DevCluster::new(name, spec)
+    }
+
+    /// Returns the pool of the clone that takes the workers of this pool of the snapshot.
+    pub(super) fn pool(
+        &self,
+        contents: &Contents,
+        old: &str,
+        spec: &NodePoolSpec,
+        cluster: &str,
+    ) -> NodePool {
+        let suffix = old.strip_prefix(&format!("{}-", contents.name)).unwrap_or(old);
+        let source = Some(PoolSource { pool: old.to_owned() });
+        let mut spec =
+            NodePoolSpec { cluster_ref: LocalReference { name: cluster.to_owned() }, source, ..spec.clone() };
+        spec.machine.mounts = self.mounts_instead_of(&spec.machine.mounts);
+        NodePool::new(&format!("{cluster}-{suffix}"), spec)
+    }
+
+    fn inherits(&self, mount: &Mount) -> bool {
+        self.inherited_mounts != InheritedMounts::None
+            && self.mounts.iter().all(|own| own.node_path != mount.node_path)
+    }
+
+    fn mounts_instead_of(&self, old: &[Mount]) -> Vec<Mount> {
+        let is_shared = self.inherited_mounts == InheritedMounts::Shared;
+        let inherited = old.iter().filter(|mount| self.inherits(mount));
+        let inherited =
+            inherited.map(|mount| Mount { read_only: mount.read_only || !is_shared, ..mount.clone() });
+        inherited.chain(self.mounts.iter().cloned()).collect()
+    }
+
+    /// Describes what the user could otherwise expect of the clone, and be wrong.
+    pub(super) fn notes(&self, contents: &Contents) -> Vec<String> {
+        let (source, spec, mut notes) = (&contents.name, &contents.cluster, Vec::new());
+        let machines = contents.pools.values().map(|pool| &pool.machine).chain([&spec.control_plane.machine]);
+        let writable = machines
+            .flat_map(|machine| &machine.mounts)
+            .filter(|mount| !mount.read_only && self.inherits(mount));
+        for Mount { host_path, node_path, .. } in writable {
+            notes.push(match self.inherited_mounts {
+                InheritedMounts::Shared => format!("the clone and {source} both write to {host_path}"),
+                InheritedMounts::ReadOnly | InheritedMounts::None => format!(
+                    "{node_path} is read-only in the clone, because {source} writes to {host_path}; to write there, clone with --mount COPY:{node_path} or --share-mounts"
+                ),
+            });
+        }
+        let mut seen = BTreeSet::new();
+        notes.retain(|note| seen.insert(note.clone()));
+        notes.extend(spec.expire_after.map(|age| {
+            if self.keeps_expiry {
+                format!("the clone is deleted with its data when it is {age} old")
+            } else {
+                format!(
+                    "the clone does not expire, unlike {source}; --keep-expiry would keep spec.expireAfter"
+                )
+            }
+        }));
+        if spec.deletion_policy != DeletionPolicy::Delete {
+            notes.push(format!("the clone has deletionPolicy Delete, unlike {source}"));
+        }
+        if spec.hibernation.as_ref().is_some_and(|hibernation| !hibernation.schedules.is_empty()) {
+            notes.push(format!("the clone hibernates at the same times as {source}"));
+        }
+        notes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn mount(host_path: &str, read_only: bool) -> Mount {
+        Mount { host_path: host_path.into(), node_path: "/data".into(), read_only }
+    }
+
+    fn contents() -> Contents {
+        let machine =
+            json!({"cpus": 2, "memory": "2Gi", "disk": "20Gi", "mounts": [mount("/home/me/data", false)]});
+        serde_json::from_value(json!({
+            "host": "local", "sharesKernel": true, "namespace": "default", "name": "dev", "version": "v1.35.4",
+            "nodeCIDR": "10.64.0.0/24", "machines": [],
+            "cluster": {"version": "v1.35.4", "controlPlane": {"machine": machine}, "expireAfter": "8h", "deletionPolicy": "Retain"},
+            "pools": {"dev-workers": {"clusterRef": {"name": "dev"}, "replicas": 1, "machine": machine}},
+        }))
+        .unwrap()
+    }
+
+    /// Returns the mounts, which have to be the same for the control plane and the pool.
+    fn mounts(options: &CloneOptions) -> Vec<Mount> {
+        let contents = contents();
+        let pool = options.pool(&contents, "dev-workers", &contents.pools["dev-workers"], "try");
+        assert_eq!(
+            options.cluster(&contents, "good", "try").spec.control_plane.machine.mounts,
+            pool.spec.machine.mounts
+        );
+        pool.spec.machine.mounts
+    }
+
+    #[test]
+    fn clone_writes_to_the_directories_of_its_source_only_if_asked() {
+        let with = |inherited_mounts| CloneOptions { inherited_mounts, ..CloneOptions::default() };
+        assert_eq!(mounts(&CloneOptions::default()), [mount("/home/me/data", true)]);
+        assert_eq!(mounts(&with(InheritedMounts::Shared)), [mount("/home/me/data", false)]);
+        assert_eq!(mounts(&with(InheritedMounts::None)), []);
+        let own = CloneOptions { mounts: vec![mount("/home/me/copy", false)], ..CloneOptions::default() };
+        assert_eq!(mounts(&own), own.mounts);
+        assert!(!own.notes(&contents()).concat().contains("/data"));
+    }
+
+    #[test]
+    fn clone_expires_only_if_asked_and_says_what_differs() {
+        let expiry = |options: &CloneOptions| options.cluster(&contents(), "good", "try").spec.expire_after;
+        assert_eq!(expiry(&CloneOptions::default()), None);
+        assert_eq!(
+            expiry(&CloneOptions { keeps_expiry: true, ..CloneOptions::default() }),
+            contents().cluster.expire_after
+        );
+        let notes = CloneOptions::default().notes(&contents());
+        assert_eq!(notes.len(), 3, "{notes:?}");
+        for (note, part) in
+            notes.iter().zip(["/data is read-only", "does not expire", "deletionPolicy Delete"])
+        {
+            assert!(note.contains(part), "{note}");
+        }
+    }
+}
