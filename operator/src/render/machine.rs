@@ -3,6 +3,7 @@
 use ipnet::Ipv4Net;
 use seedbed_crds::{DevCluster, MachineRole, MachineSource, Mount, NodeFile, NodePool, NodeTaint};
 use seedbed_guest_agent::GuestFile;
+use seedbed_kubeadm::certificates::Renewal;
 use seedbed_kubeadm::cloudinit::{CloudInit, cidata};
 use seedbed_kubeadm::cni::CniError;
 use seedbed_kubeadm::config::{self, ConfigError, InitInput, JoinInput, NodeInput};
@@ -97,35 +98,40 @@ impl MachineConfig<'_> {
     }
 
     /// Renders the job that makes the disks of a snapshot a node of the cluster.
-    pub fn resume(&self, source: &MachineSource) -> JobFiles {
+    pub fn resume(&self, source: &MachineSource, renewal: &Renewal<'_>) -> JobFiles {
         let api_server = ipam::api_server_address(&self.node_cidr);
         let text = |text: &Option<String>| text.clone().unwrap_or_default();
         let metadata = &self.object.metadata;
-        resume::render(&Resume {
-            role: match self.role {
-                MachineRole::Worker => Role::Worker,
-                MachineRole::ControlPlane if source.address_index == source.etcd_address_index => Role::First,
-                MachineRole::ControlPlane => Role::ControlPlane,
+        resume::render(
+            &Resume {
+                role: match self.role {
+                    MachineRole::Worker => Role::Worker,
+                    MachineRole::ControlPlane if source.address_index == source.etcd_address_index => {
+                        Role::First
+                    }
+                    MachineRole::ControlPlane => Role::ControlPlane,
+                },
+                machine: self.allocation.uid.clone(),
+                operation: source.restore_uid.clone().unwrap_or_else(|| text(&metadata.uid)),
+                node: self.name.to_owned(),
+                address: self.allocation.ip,
+                api_server,
+                etcd_address: ipam::address(&self.node_cidr, source.etcd_address_index).unwrap_or(api_server),
+                control_planes: source.control_plane_count,
+                mounts: self.mounts.to_vec(),
+                old: Location {
+                    node_cidr: source.node_cidr.clone(),
+                    endpoint: source.endpoint.clone(),
+                    ingress_domain: source.ingress_domain.clone(),
+                },
+                new: Location {
+                    node_cidr: self.node_cidr.to_string(),
+                    endpoint: self.cluster.shared_endpoint(api_server).host,
+                    ingress_domain: names::ingress_domain(&text(&metadata.namespace), &text(&metadata.name)),
+                },
             },
-            machine: self.allocation.uid.clone(),
-            operation: source.restore_uid.clone().unwrap_or_else(|| text(&metadata.uid)),
-            node: self.name.to_owned(),
-            address: self.allocation.ip,
-            api_server,
-            etcd_address: ipam::address(&self.node_cidr, source.etcd_address_index).unwrap_or(api_server),
-            control_planes: source.control_plane_count,
-            mounts: self.mounts.to_vec(),
-            old: Location {
-                node_cidr: source.node_cidr.clone(),
-                endpoint: source.endpoint.clone(),
-                ingress_domain: source.ingress_domain.clone(),
-            },
-            new: Location {
-                node_cidr: self.node_cidr.to_string(),
-                endpoint: self.cluster.shared_endpoint(api_server).host,
-                ingress_domain: names::ingress_domain(&text(&metadata.namespace), &text(&metadata.name)),
-            },
-        })
+            renewal,
+        )
     }
 
     /// Renders the job that initializes the cluster on this machine.

@@ -22,6 +22,7 @@ mod cluster;
 mod control_plane;
 mod disk_snapshot;
 mod etcd;
+mod expired_certificates;
 mod guest_info;
 mod job;
 mod machines;

@@ -9,7 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use seedbed_guest_agent::simulated::{Identity, SimulatedGuest, StartedJob};
 use seedbed_hypervisor::DomainSpec;
 use seedbed_hypervisor::in_memory::{GuestRuntime, InMemoryHypervisor};
-use seedbed_kubeadm::{etcd_recovery, node_images, node_settings, resume};
+use seedbed_kubeadm::{certificates, etcd_recovery, node_images, node_settings, resume};
 
 use crate::state::{
     ApiServerListener, Boot, Cluster, Disk, Failure, GuestInfo, Inner, RunningMachine, SimulatedMachines,
@@ -224,6 +224,7 @@ impl SimulatedMachines {
         match upgrade {
             Some(script) => self.start_upgrade(boot, token, script, fails),
             None if job.script.starts_with(resume::FIRST_LINE) => self.start_resume(boot, job, fails),
+            None if job.script.starts_with(certificates::FIRST_LINE) => self.renew_certificates(boot, token),
             None if job.script.starts_with(etcd_recovery::FIRST_LINE) => {
                 self.rebuild_etcd(boot, token, fails);
             }

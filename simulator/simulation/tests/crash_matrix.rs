@@ -119,6 +119,8 @@ matrix! {
     install_and_remove_addon: ADDONS;
     expire_cluster: EXPIRY;
     #[ignore = "slow: make simulation-test runs it"]
+    renew_expired_certificates: EXPIRED_CERTIFICATES;
+    #[ignore = "slow: make simulation-test runs it"]
     scale_control_plane: CONTROL_PLANES;
     #[ignore = "slow: make simulation-test runs it"]
     recover_etcd: LOST_QUORUM;

@@ -1,7 +1,9 @@
-# Prints the last error of the kubelet or of a static pod, if it keeps ending. It changes nothing.
+# Says if certificates have expired, or prints the last error of a kubelet or static pod that keeps ending. It changes nothing.
 shopt -s nullglob
 root=${1:-}
 [ -e "$root/var/lib/kubelet/config.yaml" ] || exit 0
+
+if control_plane_expires 0 || kubelet_expires 0; then echo 'certificates of the node have expired' && exit 0; fi
 
 report() { last_error "$1" && exit 0; }
 

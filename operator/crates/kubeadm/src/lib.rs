@@ -16,10 +16,12 @@
 //! | [`node_settings`] | the script that gives a running node other SSH keys and settings of containerd |
 //! | [`node_images`] | the script that gives a running node the images that users have loaded |
 //! | [`diagnosis`] | the script that finds out why a node does not come up |
+//! | [`certificates`] | the script that renews certificates which have expired |
 //! | [`upgrade`] | scripts that upgrade a node or roll it back |
 //! | [`etcd_recovery`] | the script that rebuilds etcd from one member |
 
 pub mod api_server;
+pub mod certificates;
 pub mod cloudinit;
 pub mod cni;
 pub mod config;

@@ -5,7 +5,8 @@ mod common;
 
 use std::{fs, process::Command};
 
-use seedbed_kubeadm::diagnosis::{NAME, SCRIPT};
+use seedbed_kubeadm::diagnosis::{EXPIRED, NAME, SCRIPT};
+use seedbed_pki::{CertificateAuthority, Lifetime};
 
 const HEALTHY_KUBELET: &str =
     "systemctl() { case $* in *NRestarts*) echo 1 ;; *) echo running ;; esac; }; journalctl() { :; }";
@@ -47,4 +48,21 @@ fn kubelet_that_keeps_ending_comes_first() {
     let programs = "systemctl() { case $* in *NRestarts*) echo 4 ;; *) echo auto-restart ;; esac; }
         journalctl() { echo 'E0101 00:00:01.1 1 run.go:72] bad setting, path: &TypeMeta{}'; }";
     assert_eq!(diagnose("kubelet", programs, "2.log"), "the kubelet keeps ending: bad setting\n");
+}
+
+#[test]
+fn expired_certificate_of_the_control_plane_or_the_kubelet_is_named() {
+    for path in
+        ["etc/kubernetes/pki/front-proxy-client.crt", "var/lib/kubelet/pki/kubelet-client-current.pem"]
+    {
+        for (not_after, expected) in [(1_000_000_000, EXPIRED), (4_000_000_000, "")] {
+            let pem = CertificateAuthority::generate("test", Lifetime { not_before: 0, not_after })
+                .unwrap()
+                .cert_pem;
+            let write = format!("install -D /dev/stdin \"$1/{path}\" <<<'{pem}'");
+            let found =
+                diagnose("expired", &format!("{write}; {HEALTHY_KUBELET}; pgrep() {{ true; }}"), "2.log");
+            assert_eq!(found.trim_end(), expected, "{path}");
+        }
+    }
 }

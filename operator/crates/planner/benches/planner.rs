@@ -55,6 +55,7 @@ fn ready() -> MachineObservation {
         node_missing: false,
         had_node: false,
         serving_request: false,
+        certificates_expired: false,
         fenced: false,
         node: Observed::Known(Some(Node {
             ready: true,

@@ -223,6 +223,8 @@ pub struct MachineObservation {
     pub node: Observed<Option<Node>>,
     /// Whether the kubelet waits for the approval of a serving certificate for its own name and address.
     pub serving_request: bool,
+    /// Whether the node is not Ready, and certificates of its kubelet or its control plane have expired.
+    pub certificates_expired: bool,
 }
 
 crate::effect::effects! {
@@ -265,6 +267,7 @@ crate::effect::effects! {
         RecordFailure => "recording that kubeadm failed",
         ApplyNodeSettings => "applying labels and pod CIDR to the node",
         ApproveServingCertificate => "approving the kubelet's serving certificate",
+        RenewCertificates => "renewing the node's certificates, which have expired",
         /// Cordon the node until its machine is resized.
         CordonForResize => "cordoning the node for a restart",
         /// Give the libvirt domain, which is off, other processors and memory.
@@ -447,7 +450,7 @@ fn start_attempt(observed: &MachineObservation, attempt: i32) -> Decision {
             RequeueHint::Soon,
         );
     }
-    if observed.role == MachineRole::ControlPlane && !observed.keys {
+    if (observed.role == MachineRole::ControlPlane || observed.resumes) && !observed.keys {
         return wait(
             Reason::WaitingForControlPlane,
             "waiting for the cluster's certificate authorities",
@@ -500,6 +503,10 @@ fn join_blocked_by(observed: &MachineObservation) -> Option<&'static str> {
 
 /// Decides the next step from a finished kubeadm to a Ready node.
 fn decide_node(observed: &MachineObservation) -> Decision {
+    // The API server can be what does not work.
+    if observed.certificates_expired {
+        return Decision::Run(Effect::RenewCertificates);
+    }
     match known!(observed.node, Reason::ChildClusterUnreachable) {
         // A kubelet registers its node only when it starts. The node was deleted, or the control plane was
         // recreated, so the machine has to join again.

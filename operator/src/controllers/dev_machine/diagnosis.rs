@@ -50,6 +50,12 @@ pub async fn component_error(
     error
 }
 
+/// Drops the last answer, until the next question is due.
+pub fn forget(scope: &MachineScope, ctx: &ControllerContext) {
+    let now = ctx.clock.elapsed();
+    ctx.component_errors.insert(&metadata::uid(&scope.machine), (now, None), now);
+}
+
 fn waiting_since(scope: &MachineScope) -> Option<Timestamp> {
     let machine = &scope.machine;
     let bootstrap = machine::bootstrap(machine)?;

@@ -5,6 +5,7 @@ use seedbed_crds::{BootstrapPhase, BootstrapStatus, DevMachineStatus, MachineRol
 use seedbed_guest_agent::GuestCommand;
 use seedbed_hypervisor::digest::hex;
 use seedbed_hypervisor::{HypervisorError, VolumeFormat};
+use seedbed_kubeadm::certificates::Renewal;
 use seedbed_planner::machine::Effect;
 use seedbed_planner::names;
 use serde_json::json;
@@ -13,7 +14,7 @@ use sha2::{Digest, Sha256};
 use super::observe::StatusDetails;
 use super::scope::MachineScope;
 use super::specs::{allocated, config, domain_spec, extra_volume, nic, root_volume};
-use super::{etcd, join, resize};
+use super::{certificates, etcd, join, resize};
 use crate::cache::live;
 use crate::child::drain;
 use crate::cluster_state::{allocations, node_cidrs};
@@ -145,6 +146,7 @@ pub async fn execute(
                 child.apply_node_settings(scope.node_name(), &scope.node_settings()).await?;
             }
         }
+        Effect::RenewCertificates => certificates::renew(scope, ctx).await?,
         Effect::ApproveServingCertificate => {
             if let (Some(child), Some(request)) = (&scope.child, &details.serving_request) {
                 child.approve(request).await?;
@@ -286,7 +288,9 @@ async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), 
     let attempt = machine::bootstrap(&scope.machine).map_or(1, |bootstrap| bootstrap.attempt);
     if let Some(source) = scope.machine.spec.source.as_ref().filter(|_| machine::is_resuming(&scope.machine))
     {
-        scope.guest.start(&guest_jobs::job(scope.token(attempt), config(scope)?.resume(source))).await?;
+        let (token, kubelet) = (scope.token(attempt), certificates::for_kubelet(scope, ctx).await?);
+        let files = config(scope)?.resume(source, &Renewal { token: &token, kubelet: &kubelet });
+        scope.guest.start(&guest_jobs::job(token, files)).await?;
         return Ok(());
     }
     let keys = ctx.cluster_state.reload_pki(&scope.cluster).await?.ok_or_else(|| join::no_keys(scope))?;

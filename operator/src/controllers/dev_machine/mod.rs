@@ -1,6 +1,7 @@
 //! `DevMachine`: one machine, from its creation to a Ready node, and its deletion.
 
 mod capacity;
+mod certificates;
 mod diagnosis;
 mod etcd;
 mod execute;

@@ -225,6 +225,7 @@ pub async fn observe(
         had_node: status.node.is_some(),
         node: Observed::NOT_READ,
         serving_request: false,
+        certificates_expired: false,
     };
     let is_off = details.domain.as_ref().is_none_or(|domain| domain.power == PowerState::Off);
     if observed.replaced || observed.rest.is_some_and(|rest| rest == Rest::ShutDown || is_off) {
@@ -315,6 +316,8 @@ async fn observe_running(
             }
             if !matches!(observed.node, Observed::Known(Some(NodeView { ready: true, .. }))) {
                 details.component_error = diagnosis::component_error(scope, now, ctx).await;
+                observed.certificates_expired =
+                    details.component_error.as_deref() == Some(seedbed_kubeadm::diagnosis::EXPIRED);
             }
             if matches!(observed.node, Observed::Known(Some(_))) {
                 details.serving_request = serving_request(scope).await;

@@ -170,7 +170,9 @@ fn stage(effect: Effect) -> (Reason, &'static str) {
         | Effect::RecordSuccess
         | Effect::RecordFailure => (Reason::Bootstrapping, "kubeadm is running"),
         Effect::ApplyNodeSettings => (Reason::NodeNotReady, "applying labels and pod CIDR to the node"),
-        Effect::ApproveServingCertificate => (Reason::NodeNotReady, effect.describe()),
+        Effect::ApproveServingCertificate | Effect::RenewCertificates => {
+            (Reason::NodeNotReady, effect.describe())
+        }
         Effect::CordonForResize | Effect::Evict => {
             (Reason::Resizing, "draining the node to restart it with another size")
         }

@@ -604,3 +604,17 @@ async fn expire(run: &mut ScenarioRun) {
     patch_spec(run, "DevCluster", "demo", &json!({"expireAfter": "8m"}));
     run.until("expired", async |env| env.list("DevCluster").is_empty()).await;
 }
+
+/// The certificate of a kubelet has expired.
+pub const EXPIRED_CERTIFICATES: Scenario = Scenario {
+    name: "expired certificates",
+    prepare: |_| {},
+    perform: |run| expired_certificates(run).boxed_local(),
+};
+
+async fn expired_certificates(run: &mut ScenarioRun) {
+    create(run).await;
+    run.env.host().machines.expire_certificates("default.demo-w-0");
+    run.until("not Ready", async |env| !is_ready(env, "DevMachine", "demo-w-0")).await;
+    until_ready(run, 2).await;
+}

@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 
 use seedbed_crds::Mount;
 
+use crate::certificates::Renewal;
 use crate::job::JobFiles;
 use crate::{mounts, shell};
 
@@ -52,7 +53,8 @@ pub struct Resume {
     pub new: Location,
 }
 
-pub fn render(input: &Resume) -> JobFiles {
+pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
+    let certificates = renewal.functions();
     let role = match input.role {
         Role::First => "first",
         Role::ControlPlane => "control-plane",
@@ -82,9 +84,10 @@ pub fn render(input: &Resume) -> JobFiles {
         &variables,
         include_str!("../functions.sh"),
         READDRESS,
+        &certificates.script,
         &mounts::render_update(&input.mounts),
         include_str!("etcd.sh"),
         include_str!("resume.sh"),
     ];
-    JobFiles { files: Vec::new(), script: parts.concat() }
+    JobFiles { script: parts.concat(), files: certificates.files }
 }

@@ -96,6 +96,7 @@ if $moves; then
   phase addresses
   readdress_files
 fi
+renew_certificates
 [ "$role" = worker ] || mount_etcd_image
 if [ "$role" = first ]; then
   phase etcd

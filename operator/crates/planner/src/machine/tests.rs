@@ -44,6 +44,7 @@ fn new_machine(role: MachineRole) -> MachineObservation {
         node_missing: false,
         had_node: false,
         serving_request: false,
+        certificates_expired: false,
         fenced: false,
         node: Observed::Known(None),
     }
