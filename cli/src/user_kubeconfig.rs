@@ -6,7 +6,7 @@ use std::{
     env,
     fs::{self, File},
     io::{self, Write as _},
-    os::unix::fs::{MetadataExt as _, chown, fchown},
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, fchown},
     path::{Path, PathBuf},
 };
 
@@ -40,9 +40,21 @@ pub(crate) struct Contexts<'a> {
     pub(crate) select: Option<&'a str>,
 }
 
+/// What the user has to know about an update of the file.
+#[derive(Debug)]
+pub(crate) struct Written {
+    /// The wanted contexts whose names the user has given to others.
+    pub(crate) taken: Vec<String>,
+    /// Whether other users had access to the file, and have lost it.
+    pub(crate) was_exposed: bool,
+}
+
+/// The permissions of the group and of others.
+const NOT_OWNER: u32 = 0o077;
+
 impl Contexts<'_> {
-    /// Updates the file. Returns the wanted contexts whose names the user has given to others.
-    pub(crate) fn write(&self, path: &Path) -> Result<Vec<String>, Error> {
+    /// Updates the file. Only its owner has access to a file that gets keys: that of an instance is as good as root.
+    pub(crate) fn write(&self, path: &Path) -> Result<Written, Error> {
         let text = match fs::read_to_string(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             text => text.map_err(Error::file("read", path))?,
@@ -65,11 +77,16 @@ impl Contexts<'_> {
             return Err(invalid());
         }
         let taken = self.merge(&mut new);
-        if new != old && !(old.is_null() && self.wanted.is_empty()) {
-            let changed = serde_saphyr::to_string(&new).map_err(|_| invalid())?;
-            replace(path, &text, &changed).map_err(Error::file("write", path))?;
+        let has_keys = taken.len() < self.wanted.len();
+        let was_exposed = has_keys && fs::metadata(path).is_ok_and(|found| found.mode() & NOT_OWNER != 0);
+        let is_changed = new != old && !(old.is_null() && self.wanted.is_empty());
+        if is_changed || was_exposed {
+            let changed =
+                if is_changed { serde_saphyr::to_string(&new).map_err(|_| invalid())? } else { text.clone() };
+            replace(path, &text, &changed, if has_keys { NOT_OWNER } else { 0 })
+                .map_err(Error::file("write", path))?;
         }
-        Ok(taken)
+        Ok(Written { taken, was_exposed })
     }
 
     fn merge(&self, config: &mut Value) -> Vec<String> {
@@ -128,8 +145,9 @@ fn upsert(entries: &mut Vec<Value>, entry: Value) {
     }
 }
 
-/// Replaces the file at once, unless its content is no longer `old`. It keeps its owner and its mode, and a link to it stays a link.
-fn replace(path: &Path, old: &str, new: &str) -> io::Result<()> {
+/// Replaces the file at once, unless its content is no longer `old`. It keeps its owner, and its mode except for the bits in
+/// `removed`. A link to it stays a link.
+fn replace(path: &Path, old: &str, new: &str, removed: u32) -> io::Result<()> {
     let target = path.canonicalize().or_else(|_| std::path::absolute(path))?;
     let dir = target.parent().unwrap_or(&target);
     let existing = fs::metadata(&target).ok();
@@ -143,7 +161,7 @@ fn replace(path: &Path, old: &str, new: &str) -> io::Result<()> {
     file.write_all(new.as_bytes())?;
     fchown(&file, user, group)?;
     if let Some(existing) = existing {
-        file.as_file().set_permissions(existing.permissions())?;
+        file.as_file().set_permissions(fs::Permissions::from_mode(existing.mode() & !removed))?;
     }
     file.as_file().sync_all()?;
     // kubectl holds this lock while it writes.
@@ -179,7 +197,7 @@ contexts: [{name: production, context: {cluster: production, user: me}}]
     }
 
     fn write(path: &Path, wanted: &[ClusterAccess], select: Option<&str>) -> (Vec<String>, Value) {
-        let taken = Contexts { seed: "127.0.0.1:26400", wanted, select }.write(path).unwrap();
+        let taken = Contexts { seed: "127.0.0.1:26400", wanted, select }.write(path).unwrap().taken;
         (taken, serde_saphyr::from_str(&fs::read_to_string(path).unwrap()).unwrap())
     }
 
@@ -213,6 +231,20 @@ contexts: [{name: production, context: {cluster: production, user: me}}]
         fs::write(&file, config.to_string()).unwrap();
         assert_eq!(write(&file, &[access("default-demo")], None).1, config);
         assert_eq!(fs::read_to_string(&file).unwrap(), config.to_string(), "nothing was written");
+    }
+
+    #[test]
+    fn only_the_owner_can_read_a_file_with_keys() {
+        let file = NamedTempFile::new().unwrap();
+        fs::write(&file, OWN).unwrap();
+        let update = |wanted: &[ClusterAccess]| {
+            fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
+            let written = Contexts { seed: "a:1", wanted, select: None }.write(file.path()).unwrap();
+            (written.was_exposed, fs::metadata(&file).unwrap().mode() & 0o777)
+        };
+        assert_eq!(update(&[access("seed")]), (true, 0o600));
+        assert_eq!(update(&[access("seed")]), (true, 0o600), "a file that has the keys already");
+        assert_eq!(update(&[]), (false, 0o644));
     }
 
     #[test]

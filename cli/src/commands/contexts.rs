@@ -19,7 +19,7 @@ use crate::{
     error::Error,
     objects::Key,
     seed_cluster::SeedCluster,
-    user_kubeconfig::{self, Contexts},
+    user_kubeconfig::{self, Contexts, Written},
 };
 
 /// Adds, updates or removes the contexts. `file` is the value of `--kubeconfig`.
@@ -43,7 +43,7 @@ pub(super) async fn contexts(
         }
         (None, Some(file)) => {
             let wanted = children(seed, &[], console).await?;
-            write(&Contexts { seed: &seed.address, wanted: &wanted, select: None }, file, Some(console))?
+            write(&Contexts { seed: &seed.address, wanted: &wanted, select: None }, file, console, true)?
         }
         (None, None) => {
             return Err(Error::unexpected(
@@ -90,7 +90,8 @@ pub(super) async fn refresh(
     write(
         &Contexts { seed: &seed.address, wanted: &wanted, select: select.as_deref() },
         &file,
-        reports_taken_names.then_some(console),
+        console,
+        reports_taken_names,
     )
 }
 
@@ -114,7 +115,8 @@ pub(super) async fn select(
         let names = write(
             &Contexts { seed: &seed.address, wanted: &wanted, select: Some(&name) },
             &file,
-            Some(console),
+            console,
+            true,
         )?;
         return Ok(if names.contains(&name) {
             format!("selected {name}")
@@ -150,7 +152,7 @@ pub(super) async fn remove_deleted(
     };
     // Without the list of all namespaces, nothing shows which contexts are stale.
     let Ok(wanted) = children(&seed.in_all_namespaces(), &[], console).await else { return Ok(()) };
-    write(&Contexts { seed: &seed.address, wanted: &wanted, select: None }, &file, None).map(drop)
+    write(&Contexts { seed: &seed.address, wanted: &wanted, select: None }, &file, console, false).map(drop)
 }
 
 /// Returns the name of a context in the user's kubeconfig, which can have those of several instances.
@@ -192,9 +194,20 @@ fn context_names(clusters: &[Key], existing: &[String]) -> Vec<String> {
     names
 }
 
-fn write(contexts: &Contexts, file: &Path, console: Option<&Console>) -> Result<Vec<String>, Error> {
-    let taken = contexts.write(file)?;
-    for (name, console) in taken.iter().filter_map(|name| Some((name, console?))) {
+fn write(
+    contexts: &Contexts,
+    file: &Path,
+    console: &Console,
+    reports_taken_names: bool,
+) -> Result<Vec<String>, Error> {
+    let Written { taken, was_exposed } = contexts.write(file)?;
+    if was_exposed {
+        console.print_error(&format!(
+            "warning: other users could read {}, which has the keys of your clusters; now only you can. Keep it out of Git",
+            file.display()
+        ));
+    }
+    for name in taken.iter().filter(|_| reports_taken_names) {
         let text = format!(
             "left the context {name} alone, which belongs to another cluster; rename it and run `kubectl seedbed contexts`"
         );
