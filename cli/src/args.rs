@@ -360,6 +360,9 @@ pub(crate) struct DownArgs {
     /// the clusters.
     #[arg(long)]
     pub(crate) force: bool,
+    /// Do not ask before deleting snapshots. Without a terminal, the command never asks.
+    #[arg(long, short)]
+    pub(crate) yes: bool,
     /// How long to wait for the operator to delete the clusters, in minutes.
     #[arg(long, default_value_t = 10)]
     pub(crate) timeout: u64,

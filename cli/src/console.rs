@@ -150,6 +150,10 @@ impl ProgressReporter for Console {
     fn finish(&mut self, step: &str, outcome: &Outcome) {
         self.print_outcome(step, outcome);
     }
+
+    fn may_continue(&mut self, question: &str) -> bool {
+        self.confirm(question, false).is_ok_and(|answer| answer != Some(false))
+    }
 }
 
 fn now() -> u64 {

@@ -21,6 +21,10 @@ pub trait ProgressReporter {
     fn update(&mut self, step: &str, message: &str);
     /// Reports the result of a step.
     fn finish(&mut self, step: &str, outcome: &Outcome);
+    /// Asks whether to go on. Without a user who can answer, the answer is yes.
+    fn may_continue(&mut self, _question: &str) -> bool {
+        true
+    }
 }
 
 /// Discards all progress messages.

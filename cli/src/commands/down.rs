@@ -10,6 +10,7 @@ use crate::{args::DownArgs, console::Console, error::Error};
 pub(super) fn down(instance: &Instance, options: &DownArgs, console: &Console) -> Result<(), Error> {
     let options = DownOptions {
         force: options.force,
+        asks: !options.yes,
         timeout: Duration::from_secs(options.timeout.saturating_mul(60)),
     };
     let linked = contexts::linked_file(instance).zip(instance.settings()?);

@@ -60,12 +60,20 @@ impl Kubectl {
     }
 
     pub(crate) fn clusters(&self, purpose: &str) -> Result<Vec<Value>> {
+        self.list(purpose, CLUSTERS)
+    }
+
+    pub(crate) fn snapshots(&self) -> Result<Vec<Value>> {
+        self.list("list the snapshots", "clustersnapshots.seedbed.dev")
+    }
+
+    fn list(&self, purpose: &str, resource: &str) -> Result<Vec<Value>> {
         let timeout = "--request-timeout=10s";
-        let list = self.json(purpose, &["get", CLUSTERS, "--all-namespaces", timeout]);
+        let list = self.json(purpose, &["get", resource, "--all-namespaces", timeout]);
         // An API server that has just started may not serve custom resources yet. Only a missing definition
-        // proves that there are no clusters.
+        // proves that there are no objects.
         if list.is_err() {
-            let definition = ["get", "crd", CLUSTERS, "--ignore-not-found", "-o", "name", timeout];
+            let definition = ["get", "crd", resource, "--ignore-not-found", "-o", "name", timeout];
             if self.run(purpose, &definition)?.trim().is_empty() {
                 return Ok(Vec::new());
             }

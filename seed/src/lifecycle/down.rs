@@ -30,13 +30,15 @@ pub struct DownOptions {
     /// Removes everything that provably belongs to the instance, without waiting for the operator to delete
     /// the clusters.
     pub force: bool,
+    /// Asks the user before snapshots are deleted, unless `force` is set.
+    pub asks: bool,
     /// How long to wait for the operator to delete the clusters.
     pub timeout: Duration,
 }
 
 impl Default for DownOptions {
     fn default() -> Self {
-        Self { force: false, timeout: Duration::from_mins(10) }
+        Self { force: false, asks: true, timeout: Duration::from_mins(10) }
     }
 }
 
@@ -81,7 +83,14 @@ impl Instance {
         progress: &mut dyn ProgressReporter,
     ) -> Result<()> {
         if !options.force && self.ensure_seed_runs(settings, progress)? {
-            delete_clusters(self, settings, options.timeout, progress)?;
+            delete_clusters(self, settings, options, progress)?;
+        } else if self.process("kube-apiserver")?.is_some() {
+            // A forced removal must not depend on the seed.
+            self.announce_snapshots(
+                &Kubectl::new(self, settings).snapshots().unwrap_or_default(),
+                false,
+                progress,
+            )?;
         }
         self.check_no_machine_is_left(settings, options.force, progress)?;
         stop_argocd(self, settings)?;
@@ -169,12 +178,13 @@ fn remove_tree(dir: &Path) -> Result<()> {
 fn delete_clusters(
     instance: &Instance,
     settings: &Settings,
-    timeout: Duration,
+    DownOptions { asks, timeout, .. }: DownOptions,
     progress: &mut dyn ProgressReporter,
 ) -> Result<()> {
     let kubectl = Kubectl::new(instance, settings);
     let found = list_clusters(instance, &kubectl)?;
     instance.check_nothing_is_retained(settings, &found)?;
+    instance.announce_snapshots(&kubectl.snapshots()?, asks, progress)?;
     if found.is_empty() {
         progress.finish("clusters", &Outcome::Unchanged("none".to_owned()));
         return Ok(());

@@ -1,4 +1,4 @@
-//! Keeps `down` from deleting machines that a user retained on purpose. Their disks are in the instance's directory.
+//! Keeps `down` from deleting machines and snapshots that a user has kept on purpose. Their disks are in the instance's directory.
 
 use serde_json::Value;
 
@@ -6,7 +6,7 @@ use crate::{
     components::{libvirt, libvirt_cleanup},
     error::{Error, Result},
     instance::{Instance, LibvirtMode, Settings, kubectl::qualified_name},
-    progress::ProgressReporter,
+    progress::{Outcome, ProgressReporter},
 };
 
 impl Instance {
@@ -33,6 +33,32 @@ impl Instance {
             format!("the instance {self}"),
             format!("clusters with `deletionPolicy: Retain` ({}), and deleted nothing", retaining.join(", ")),
             "none, because `kubectl seedbed down` would delete their disks. Set the policy to `Delete`, or keep everything with `kubectl seedbed stop`",
+        ))
+    }
+
+    /// Names the snapshots that the instance's removal deletes. Fails if it `asks`, and the user wants to keep them.
+    pub(crate) fn announce_snapshots(
+        &self,
+        snapshots: &[Value],
+        asks: bool,
+        progress: &mut dyn ProgressReporter,
+    ) -> Result<()> {
+        let kept = snapshots.iter().filter(|snapshot| snapshot["metadata"]["deletionTimestamp"].is_null());
+        let names = kept.map(qualified_name).collect::<Vec<_>>().join(", ");
+        if names.is_empty() {
+            return Ok(());
+        }
+        let warning = format!(
+            "warning: removing the instance deletes {names}; `kubectl seedbed snapshot export NAME` keeps one in a file"
+        );
+        progress.finish("snapshots", &Outcome::Changed(warning));
+        if !asks || progress.may_continue("Remove the instance with these snapshots?") {
+            return Ok(());
+        }
+        Err(Error::unexpected(
+            format!("the instance {self}"),
+            "snapshots that you want to keep, and deleted nothing",
+            "none: export or delete them first",
         ))
     }
 
@@ -72,5 +98,41 @@ impl Instance {
                 "none, because `kubectl seedbed down` would delete their disks. Clusters with `deletionPolicy: Retain` leave such machines. Remove them with {remedy}"
             ),
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::temp_dir;
+
+    /// Collects what is printed, and answers no.
+    #[derive(Default)]
+    struct Cautious(String);
+
+    impl ProgressReporter for Cautious {
+        fn update(&mut self, _: &str, _: &str) {}
+
+        fn finish(&mut self, _: &str, outcome: &Outcome) {
+            self.0 = format!("{outcome:?}");
+        }
+
+        fn may_continue(&mut self, _: &str) -> bool {
+            false
+        }
+    }
+
+    #[test]
+    fn snapshots_are_named_and_the_user_can_keep_them() {
+        let root = temp_dir("down-snapshots");
+        let (instance, mut user) = (Instance::with_root(&root, "t").unwrap(), Cautious::default());
+        let good = [json!({"metadata": {"namespace": "default", "name": "good"}})];
+        instance.announce_snapshots(&[], true, &mut user).unwrap();
+        assert!(instance.announce_snapshots(&good, true, &mut user).is_err());
+        user.0.clear();
+        instance.announce_snapshots(&good, false, &mut user).unwrap();
+        assert!(user.0.contains("default/good") && user.0.contains("snapshot export"), "{}", user.0);
     }
 }
