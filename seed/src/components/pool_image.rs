@@ -2,11 +2,23 @@
 //!
 //! Container machines need raw volumes, so only reflinks copy their disks at once. The file is as large as the computer's file system.
 //! A placeholder inside of it stands for the space that other files take there, so that the pool reports what is really free, and is
-//! full before the computer is.
+//! full before the computer is. The supervisor keeps its size current.
 
-use std::{fs::File, path::PathBuf, process::Command};
+use std::{
+    fs::File,
+    io,
+    os::unix::fs::MetadataExt as _,
+    path::PathBuf,
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
 
-use nix::sys::statvfs::statvfs;
+use nix::{
+    errno::Errno,
+    fcntl::{FallocateFlags, fallocate},
+    sys::statvfs::statvfs,
+};
 
 use crate::{
     components::{libvirt::pool_dir, libvirt_cleanup::has_containers},
@@ -19,6 +31,9 @@ use crate::{
 const PLACEHOLDER_DIR: &str = "used-outside";
 /// The space that the pool leaves to the computer.
 const RESERVE_BYTES: u64 = 1 << 30;
+/// What always stays free in the pool, for the metadata of XFS. Smaller changes of the free space are not worth a write.
+const SLACK_BYTES: u64 = 32 << 20;
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
 /// `mkfs.xfs` would write a log of up to 2 GiB, and 512 bytes suit every disk below a loop device.
 const MKFS_OPTIONS: [&str; 7] = ["-q", "-m", "reflink=1", "-l", "size=64m", "-s", "size=512"];
 /// Larger file systems take long to create, and ext4 limits the size of a file.
@@ -82,19 +97,81 @@ pub(crate) fn mount(instance: &Instance) -> Result<()> {
         return Ok(());
     }
     mount_image(instance)?;
-    let dir = pool_dir(instance).join(PLACEHOLDER_DIR);
-    let placeholder = dir.join("placeholder");
-    files::create_dir(&dir)?;
-    let held = placeholder.metadata().map_or(0, |found| found.len());
-    let ((_, inside), (_, outside)) = (space(&dir)?, space(&instance.dir())?);
-    let wanted = (held + inside).saturating_sub(outside.saturating_sub(RESERVE_BYTES).max(RESERVE_BYTES));
-    // Allocated blocks that are never written take no space in the sparse file.
-    let (program, flag) = if wanted > held { ("fallocate", "--length") } else { ("truncate", "--size") };
-    command::run(
-        "adapt the pool to the free space",
-        Command::new(program).arg(flag).arg(wanted.to_string()).arg(placeholder),
-    )
-    .map(drop)
+    let placeholder = placeholder(instance);
+    if !placeholder.exists() {
+        files::create_dir(&pool_dir(instance).join(PLACEHOLDER_DIR))?;
+        files::write(&placeholder, b"", files::SECRET)?;
+    }
+    Adapter::default().adapt(instance)
+}
+
+fn placeholder(instance: &Instance) -> PathBuf {
+    pool_dir(instance).join(PLACEHOLDER_DIR).join("placeholder")
+}
+
+/// Keeps the pool's free space that of the computer, less a reserve.
+#[derive(Default)]
+pub(crate) struct Adapter {
+    /// The bytes that the image and the placeholder can take together. It is measured once, because what the machines have written
+    /// counts in the pool at once, and on the computer only after the kernel has flushed it.
+    capacity: Option<u64>,
+}
+
+/// The bytes that decide the size of the placeholder.
+#[derive(Clone, Copy)]
+struct Usage {
+    placeholder: u64,
+    image: u64,
+    free_inside: u64,
+    free_outside: u64,
+}
+
+impl Adapter {
+    /// Does nothing unless the pool is mounted.
+    pub(crate) fn adapt(&mut self, instance: &Instance) -> Result<()> {
+        let (path, image) = (placeholder(instance), image(instance));
+        let file = match File::options().write(true).open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            file => file.map_err(Error::file("open", &path))?,
+        };
+        let usage = Usage {
+            placeholder: file.metadata().map_err(Error::file("inspect", &path))?.len(),
+            image: image.metadata().map_err(Error::file("inspect", &image))?.blocks() * 512,
+            free_inside: space(&path)?.1,
+            free_outside: space(&instance.dir())?.1,
+        };
+        let resized = match self.placeholder_size(usage) {
+            None => Ok(()),
+            Some(wanted) if wanted < usage.placeholder => file.set_len(wanted),
+            // Allocated blocks that are never written take no space in the sparse file.
+            Some(wanted) => {
+                let length = i64::try_from(wanted).unwrap_or(i64::MAX);
+                fallocate(&file, FallocateFlags::empty(), 0, length).map_err(io::Error::from)
+            }
+        };
+        match resized {
+            // The machines have taken that space meanwhile.
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => Ok(()),
+            resized => resized.map_err(Error::file("resize", &path)),
+        }
+    }
+
+    /// Returns the size that the placeholder should have; none if it is close to that.
+    fn placeholder_size(
+        &mut self,
+        Usage { placeholder, image, free_inside, free_outside }: Usage,
+    ) -> Option<u64> {
+        let capacity = *self.capacity.get_or_insert(placeholder + free_inside + image);
+        let most = (placeholder + free_inside).saturating_sub(SLACK_BYTES);
+        let wanted = (capacity + RESERVE_BYTES).saturating_sub(image + free_outside).min(most);
+        (wanted.abs_diff(placeholder) > SLACK_BYTES).then_some(wanted)
+    }
+}
+
+/// Returns true if XFS has shut the pool down, as it does if it cannot write its log. Only another mount repairs that.
+pub(crate) fn is_dead(instance: &Instance) -> bool {
+    let error = pool_dir(instance).metadata().err();
+    image(instance).exists() && error.is_some_and(|error| error.raw_os_error() == Some(Errno::EIO as i32))
 }
 
 fn mount_image(instance: &Instance) -> Result<()> {
@@ -118,9 +195,34 @@ fn mount_image(instance: &Instance) -> Result<()> {
 pub(crate) fn unmount(instance: &Instance) -> Result<()> {
     let dir = pool_dir(instance);
     if image(instance).exists() && is_mount_point(&dir)? {
-        command::run("write the storage pool", Command::new("sync").arg("--file-system").arg(&dir))?;
+        // It fails if the file system has shut down, and then nothing is left that could be written.
+        let is_written = command::succeeds(Command::new("sync").arg("--file-system").arg(&dir))?;
         // The loop devices of machines that were just killed can exist for a moment.
-        command::run("unmount the storage pool", Command::new("umount").arg("--lazy").arg(&dir))?;
+        command::run(
+            "unmount the storage pool",
+            Command::new("umount").args(["--lazy", "--no-canonicalize"]).arg(&dir),
+        )?;
+        if !is_written {
+            release(instance)?;
+        }
+    }
+    Ok(())
+}
+
+/// Ends all other mounts of the file system. As long as one exists, the next mount would get the same dead file system.
+fn release(instance: &Instance) -> Result<()> {
+    // Removing the directory unmounts it in all mount namespaces, such as those of other instances.
+    let dir = pool_dir(instance);
+    std::fs::remove_dir(&dir).map_err(Error::file("remove", &dir))?;
+    let deadline = Instant::now() + RELEASE_TIMEOUT;
+    let devices = || {
+        command::run(
+            "find the pool's device",
+            Command::new("losetup").arg("--associated").arg(image(instance)),
+        )
+    };
+    while !devices()?.is_empty() && Instant::now() < deadline {
+        thread::sleep(Duration::from_millis(100));
     }
     Ok(())
 }
@@ -129,4 +231,37 @@ pub(crate) fn unmount(instance: &Instance) -> Result<()> {
 fn space(path: &std::path::Path) -> Result<(u64, u64)> {
     let found = statvfs(path).map_err(|error| Error::file("inspect", path)(error.into()))?;
     Ok((found.blocks() * found.fragment_size(), found.blocks_available() * found.fragment_size()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GIB: u64 = 1 << 30;
+
+    fn usage(placeholder: u64, image: u64, free_inside: u64, free_outside: u64) -> Usage {
+        Usage {
+            placeholder: placeholder * GIB,
+            image: image * GIB,
+            free_inside: free_inside * GIB,
+            free_outside: free_outside * GIB,
+        }
+    }
+
+    #[test]
+    fn pool_follows_what_other_programs_take_and_free() {
+        let mut adapter = Adapter::default();
+        assert_eq!(adapter.placeholder_size(usage(10, 2, 9, 10)), None);
+        assert_eq!(adapter.placeholder_size(usage(10, 2, 9, 5)), Some(15 * GIB));
+        assert_eq!(adapter.placeholder_size(usage(15, 2, 4, 0)), Some(19 * GIB - SLACK_BYTES));
+        assert_eq!(adapter.placeholder_size(usage(19, 2, 0, 100)), Some(0));
+    }
+
+    #[test]
+    fn writes_of_machines_gain_no_space_before_they_are_flushed() {
+        let mut adapter = Adapter::default();
+        for step in [usage(10, 2, 9, 10), usage(10, 2, 3, 10), usage(10, 8, 3, 4)] {
+            assert_eq!(adapter.placeholder_size(step), None);
+        }
+    }
 }

@@ -74,6 +74,19 @@ impl Unit {
         path(instance, name).exists()
     }
 
+    /// Runs `work` while the unit's file has another name. On a full disk, a file that was removed could not be written again.
+    pub(crate) fn while_hidden(
+        instance: &Instance,
+        name: &str,
+        work: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
+        let path = path(instance, name);
+        let hidden = path.with_extension("hidden");
+        fs::rename(&path, &hidden).map_err(Error::file("rename", &path))?;
+        let result = work();
+        fs::rename(&hidden, &path).map_err(Error::file("rename", &hidden)).and(result)
+    }
+
     /// Removes a unit file. Returns true if it existed.
     pub(crate) fn remove(instance: &Instance, name: &str) -> Result<bool> {
         let path = path(instance, name);

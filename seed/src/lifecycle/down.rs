@@ -137,6 +137,7 @@ impl Instance {
     /// Starts the seed again if it does not run, for example after a reboot: only the operator knows which
     /// machines to retain. Returns false if no cluster has machines.
     fn ensure_seed_runs(&self, settings: &Settings, progress: &mut dyn ProgressReporter) -> Result<bool> {
+        self.stop_if_pool_is_dead(settings)?;
         if SupervisorHandle::new(self).running()?.is_some() {
             return Ok(true);
         }

@@ -36,6 +36,7 @@ impl Instance {
     /// Starts the supervisor, which starts everything else, and waits for libvirt. Returns false if the supervisor was
     /// running.
     pub(crate) fn start_processes(&self, settings: &Settings) -> Result<bool> {
+        self.stop_if_pool_is_dead(settings)?;
         let supervisor = SupervisorHandle::new(self);
         if supervisor.running()?.is_some() {
             return Ok(false);

@@ -31,25 +31,31 @@ impl Instance {
     /// Stops a unit until the next `up`. Returns true if it was running.
     pub fn stop_unit(&self, unit: &str) -> Result<bool> {
         let running = self.process(unit)?;
-        if let (true, Some(supervisor)) = (Unit::remove(self, unit)?, SupervisorHandle::new(self).running()?)
-        {
-            supervisor.signal(Signal::SIGHUP)?;
-            while running.as_ref().is_some_and(ProcessId::is_running) {
-                thread::sleep(Duration::from_millis(20));
-            }
+        if Unit::remove(self, unit)? {
+            self.reload_without(running.as_ref())?;
         }
         Ok(running.is_some())
     }
 
+    /// Makes the supervisor read the units again, and waits until it has stopped the process. It kills one that does not stop in time.
+    fn reload_without(&self, process: Option<&ProcessId>) -> Result<()> {
+        if let Some(supervisor) = SupervisorHandle::new(self).running()? {
+            supervisor.signal(Signal::SIGHUP)?;
+            while process.is_some_and(ProcessId::is_running) && supervisor.is_running() {
+                thread::sleep(Duration::from_millis(20));
+            }
+        }
+        Ok(())
+    }
+
     /// Runs `work` while the unit is stopped. The unit runs again after the next start of the supervisor, also if this process is killed.
     pub(crate) fn without_unit(&self, name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
-        let Some(unit) = Unit::read_all(self)?.into_iter().find(|unit| unit.name == name) else {
-            return work();
-        };
-        let stopped = self.stop_unit(name);
-        // The supervisor reads the file only when it is told to.
-        unit.write(self)?;
-        stopped.and_then(|_| work())
+        if Unit::exists(self, name) {
+            let running = self.process(name)?;
+            // The supervisor reads the file only when it is told to.
+            Unit::while_hidden(self, name, || self.reload_without(running.as_ref()))?;
+        }
+        work()
     }
 
     /// Returns a command with the environment of the user's shell, except `PATH`.

@@ -18,6 +18,8 @@ impl Instance {
         let _lock = self.lock_and_report(progress)?;
         let settings = self.existing_settings()?;
         self.check_called_from_outside()?;
+        // Without their disks, the guests cannot shut down.
+        let force = force || pool_image::is_dead(self);
         if !force && settings.mode != LibvirtMode::None && SupervisorHandle::new(self).running()?.is_some() {
             // The operator would start the machines again.
             let result = self.without_unit(OPERATOR_UNIT, || shutdown::shut_down(self, &settings, progress));
@@ -52,6 +54,16 @@ impl Instance {
             format!("the network namespace of the instance {self}"),
             "a shell outside of it: leave `kubectl seedbed shell`, and run the command again",
         ))
+    }
+
+    /// Stops everything if the file system of the storage pool has shut down, so that the next start mounts it again.
+    pub(crate) fn stop_if_pool_is_dead(&self, settings: &Settings) -> Result<()> {
+        if pool_image::is_dead(self) {
+            self.check_called_from_outside()?;
+            SupervisorHandle::new(self).stop()?;
+            self.remove_namespaces(settings)?;
+        }
+        Ok(())
     }
 
     /// Ends all processes and container machines of the instance, and removes its namespaces. Returns true if any

@@ -239,6 +239,7 @@ impl UpRun<'_> {
                         &format!("new machines and snapshots will be full copies of disks: {why}"),
                     );
                 }
+                self.instance.stop_if_pool_is_dead(self.settings)?;
                 pool_image::mount(self.instance)?;
                 let namespaces = Namespaces::new(self.instance);
                 let is_new = namespaces.create()?;

@@ -10,7 +10,7 @@ mod control;
 mod port_forward;
 mod process;
 
-use std::fs::File;
+use std::{fs::File, thread, time::Duration};
 
 use signal_hook::{
     consts::{SIGHUP, SIGINT, SIGTERM},
@@ -20,11 +20,15 @@ use signal_hook::{
 pub(crate) use self::control::{NAME, SupervisorHandle};
 use self::process::ProcessRunner;
 use crate::{
+    components::pool_image,
     error::{Error, Result},
     instance::{Instance, LibvirtMode, Settings, namespace::Namespaces, unit::Unit},
     network::{inbound, isolation},
     system::{log::log_line, process::ProcessId},
 };
+
+/// How often the pool is adapted. Other programs rarely write more than its reserve in this time.
+const POOL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs the supervisor of an instance until it receives SIGTERM or SIGINT. The hidden command `supervise`
 /// calls this.
@@ -39,10 +43,26 @@ pub fn supervise(instance: &Instance) -> Result<()> {
     connect_machine(instance, &settings)?;
     process.write(&instance.pid_file(NAME))?;
     log_line(&format!("supervising the instance {instance} as process {}", process.pid));
+    keep_pool_adapted(instance.clone());
     run(instance, signals);
     crate::system::files::remove(&instance.pid_file(NAME))?;
     log_line("stopped");
     Ok(())
+}
+
+/// Other programs take and free the space that the storage pool counts on.
+fn keep_pool_adapted(instance: Instance) {
+    thread::spawn(move || {
+        let (mut adapter, mut has_failed) = (pool_image::Adapter::default(), false);
+        loop {
+            let result = adapter.adapt(&instance);
+            if let (Err(error), false) = (&result, has_failed) {
+                log_line(&format!("cannot adapt the storage pool to the free space: {error}"));
+            }
+            has_failed = result.is_err();
+            thread::sleep(POOL_INTERVAL);
+        }
+    });
 }
 
 /// Lets this machine reach the instance. That is impossible from inside the instance's network namespace, where the user's
