@@ -55,6 +55,8 @@ conditions! {
     HOST_REACHABLE = "HostReachable" on ["DevCluster", "HypervisorHost"],
     /// The operator can connect to the nodes on a remote host.
     NODES_REACHABLE = "NodesReachable" on ["HypervisorHost"],
+    /// The storage pool has at least 3 GiB free. With less, machines can soon fail to write, and snapshots are refused below 1 GiB.
+    DISK_SPACE_AVAILABLE = "DiskSpaceAvailable" on ["HypervisorHost"],
     /// The release exists, and all of its files are on the host.
     RELEASE_AVAILABLE = "ReleaseAvailable" on ["DevCluster", "KubernetesRelease"],
     /// The network of the cluster is active.

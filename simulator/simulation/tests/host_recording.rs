@@ -33,6 +33,10 @@ use seedbed_simulation::{Environment, PassThrough, Settings};
 const KNOWN_DIFFERENCES: &[KnownDifference] = &[
     KnownDifference { line: "event HostConnected", reason: "a simulated host is connected from the start" },
     KnownDifference {
+        line: r#"free_space -> "done""#,
+        reason: "the recording lacks this call, which only reads a number; tests/data-loss makes it on a real host",
+    },
+    KnownDifference {
         line: r#"network -> {"active":false,"bridge":true,"ours":true,"range":true,"reservations":true}"#,
         reason: "libvirt defines a network before it starts it, and a call can come in between",
     },

@@ -234,7 +234,7 @@ async fn first_status_has_all_conditions(ctx: TestContext) {
         ("DevCluster", "a", &cluster_conditions),
         ("NodePool", "a-workers", &["UpToDate"]),
         ("DevMachine", "a-cp-0", &["InfrastructureReady", "Bootstrapped", "NodeReady"]),
-        ("HypervisorHost", "first-status", &["HostReachable"]),
+        ("HypervisorHost", "first-status", &["HostReachable", "DiskSpaceAvailable"]),
         ("KubernetesRelease", "v1.98.0", &["ReleaseAvailable"]),
     ];
     for (kind, name, own) in expected {

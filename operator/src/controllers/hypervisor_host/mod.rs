@@ -87,11 +87,13 @@ impl Reconciler {
             Ok((_, inventory)) => orphans::live_owner_uids(&host.name_any(), inventory, ctx).await?,
             Err(_) => BTreeSet::new(),
         };
-        let nodes = match &observed {
-            Ok((_, inventory)) => node_route::observe(&host, inventory, ctx).await,
-            Err(_) => None,
-        };
-        let status = status::build(&host, &observed, &owners, nodes, ctx, now);
+        let mut details = Vec::new();
+        if let Ok((_, inventory)) = &observed {
+            details.extend(node_route::observe(&host, inventory, ctx).await);
+            // After an error, the condition stays as it is.
+            details.extend(hypervisor.free_space().await.ok().map(status::disk_space));
+        }
+        let status = status::build(&host, &observed, &owners, details, ctx, now);
         if let Ok((host_info, inventory)) = &observed {
             for owner in self.inventories.changed_owners(&host.name_any(), inventory) {
                 ctx.host_changes.send(owner);

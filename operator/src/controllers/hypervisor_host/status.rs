@@ -18,11 +18,11 @@ pub fn build(
     host: &HypervisorHost,
     observed: &Result<(HostInfo, Inventory), HypervisorError>,
     owners: &BTreeSet<String>,
-    nodes: Option<ConditionUpdate>,
+    details: Vec<ConditionUpdate>,
     ctx: &ControllerContext,
     now: Timestamp,
 ) -> HypervisorHostStatus {
-    let base = with_conditions(host, observed.as_ref().err(), nodes, now);
+    let base = with_conditions(host, observed.as_ref().err(), details, now);
     let Ok((host_info, inventory)) = observed else {
         return base;
     };
@@ -43,7 +43,7 @@ pub fn build(
 fn with_conditions(
     host: &HypervisorHost,
     error: Option<&HypervisorError>,
-    nodes: Option<ConditionUpdate>,
+    details: Vec<ConditionUpdate>,
     now: Timestamp,
 ) -> HypervisorHostStatus {
     let old = host.status.clone().unwrap_or_default();
@@ -57,13 +57,31 @@ fn with_conditions(
     };
     let mut updates = summary.conditions();
     updates.push(reachable);
-    updates.extend(nodes);
+    updates.extend(details);
     HypervisorHostStatus {
         observed_generation: generation,
         conditions: conditions::merge_conditions(&old.conditions, updates, generation, now),
         type_: Some(host.spec.type_name().to_owned()),
         ..old
     }
+}
+
+/// Returns the condition that warns before the storage pool is full. Its message has no number that changes with each write.
+pub fn disk_space(free_bytes: u64) -> ConditionUpdate {
+    const WARNING_BYTES: u64 = 3 << 30;
+    let (type_, limit) = (condition::DISK_SPACE_AVAILABLE, quantity::display(WARNING_BYTES));
+    if free_bytes >= WARNING_BYTES {
+        return ConditionUpdate::new(
+            type_,
+            true,
+            Reason::AsExpected,
+            format!("the storage pool has at least {limit} free"),
+        );
+    }
+    let message = format!(
+        "the storage pool has less than {limit} free, and machines cannot write once it is full: free some space on the host, or delete clusters or snapshots"
+    );
+    ConditionUpdate::new(type_, false, Reason::InsufficientCapacity, message)
 }
 
 fn unreachable(host: &HypervisorHost, error: &HypervisorError) -> (ReadySummary, ConditionUpdate) {
@@ -132,7 +150,7 @@ mod tests {
     fn kstatus_reads_every_phase() {
         let observed = |error: Option<HypervisorError>| {
             let host = new_host();
-            let status = with_conditions(&host, error.as_ref(), None, Timestamp::UNIX_EPOCH);
+            let status = with_conditions(&host, error.as_ref(), Vec::new(), Timestamp::UNIX_EPOCH);
             HypervisorHost { status: Some(status), ..host }
         };
         let unavailable = HypervisorError::Unavailable { operation: "o".into(), message: "m".into() };

@@ -267,6 +267,7 @@ async fn full_pool_is_restored_only_without_undo() {
     filler.name = "filler".to_owned();
     host.put_volume("filler", Some(filler)).unwrap();
     assert_refused(&env, "careful", "--no-undo").await;
+    assert_eq!(reason(&env, "HypervisorHost", "local", "DiskSpaceAvailable"), "InsufficientCapacity");
 
     let mut forced = restore("forced", "demo", "first");
     forced["spec"]["skipUndoSnapshot"] = true.into();
