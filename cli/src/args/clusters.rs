@@ -236,21 +236,30 @@ pub(crate) struct LogsArgs {
 #[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
 pub(crate) enum PowerCommand {
     /// Shut a node down. It stays off until you start it.
-    Halt(NodeArgs),
+    Halt(PowerArgs),
     /// Start a halted node, or resume a suspended one.
-    Start(NodeArgs),
+    Start(PowerArgs),
     /// Cut the power of a node. The operator starts it again.
-    Kill(NodeArgs),
+    Kill(PowerArgs),
     /// Shut a node down and start it again.
-    Reboot(NodeArgs),
+    Reboot(PowerArgs),
     /// Suspend a node. It keeps its memory.
-    Suspend(NodeArgs),
+    Suspend(PowerArgs),
     /// Resume a suspended node, or start a halted one.
-    Resume(NodeArgs),
+    Resume(PowerArgs),
     /// Disconnect a node from its network. It keeps running.
-    Isolate(NodeArgs),
+    Isolate(PowerArgs),
     /// Connect an isolated node again.
-    Rejoin(NodeArgs),
+    Rejoin(PowerArgs),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Args)]
+pub(crate) struct PowerArgs {
+    #[command(flatten)]
+    pub(crate) node: NodeArgs,
+    /// How long to wait until the machine has changed, in minutes. With 0, the command only requests the change.
+    #[arg(long, default_value_t = 5)]
+    pub(crate) timeout: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Args)]

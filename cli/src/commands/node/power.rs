@@ -1,17 +1,30 @@
 //! Halts, kills, suspends or isolates nodes, and brings them back.
 //!
-//! The command only changes the `DevMachine`. The operator does the rest.
+//! The command changes the `DevMachine`, and waits until the operator has done the rest.
+
+use std::time::{Duration, Instant};
 
 use kube::{
     ResourceExt as _,
     api::{Patch, PatchParams},
 };
-use seedbed_crds::{DesiredPowerState, DevMachine, NetworkConnection};
+use seedbed_crds::{
+    DesiredPowerState, DevMachine, NetworkConnection, PowerState,
+    conditions::{Reason, condition},
+};
 use seedbed_planner::names::RESTART_ANNOTATION;
 use seedbed_seed::Outcome;
 use serde_json::{Value, json};
 
-use crate::{args::PowerCommand, console::Console, error::Error, objects::Key, seed_cluster::SeedCluster};
+use crate::{
+    args::PowerCommand,
+    console::Console,
+    error::Error,
+    objects::{HasState as _, Key},
+    seed_cluster::SeedCluster,
+};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Changes the spec of the node's machine, or requests a restart.
 pub(super) async fn change(
@@ -19,7 +32,7 @@ pub(super) async fn change(
     command: &PowerCommand,
     console: &Console,
 ) -> Result<(), Error> {
-    let (step, name, change) = action(command);
+    let (step, name, minutes, change) = action(command);
     let (api, node) = (seed.api::<DevMachine>(), format!("{}/{name}", seed.namespace()));
     let Some(machine) = api.get_opt(name).await.map_err(seed.failed("read the machine"))? else {
         return Err(unknown_node(node, &seed.list().await?));
@@ -30,8 +43,57 @@ pub(super) async fn change(
             .await
             .map_err(seed.failed("change the machine"))?;
     }
-    console.print_outcome(step, &Outcome::new(patch.is_some(), node));
+    match wait(seed, name, change, minutes, console).await? {
+        None => console.print_outcome(step, &Outcome::new(patch.is_some(), node)),
+        Some(why) => console.print_step("requested", &format!("{node} is not {step} yet: {why}")),
+    }
     Ok(())
+}
+
+/// Waits until the machine has changed. Returns why it will change only later.
+async fn wait(
+    seed: &SeedCluster,
+    name: &str,
+    change: Change,
+    minutes: u32,
+    console: &Console,
+) -> Result<Option<String>, Error> {
+    if minutes == 0 {
+        return Ok(Some("the command did not wait".to_owned()));
+    }
+    console.go_live();
+    let deadline = Instant::now() + Duration::from_mins(minutes.into());
+    loop {
+        let machine: DevMachine = seed.get(name).await?;
+        let state = machine.state();
+        let (reason, message) =
+            state.condition(condition::READY).map_or(("", ""), |found| (&found.reason, &found.message));
+        let unfinished = |message| Err(Error::Unfinished { object: state.key.for_kubectl(), message });
+        if machine.status.as_ref().and_then(|status| status.observed_generation)
+            == machine.metadata.generation
+        {
+            if change.is_done(&machine) {
+                return Ok(None);
+            }
+            if [Reason::Paused, Reason::Hibernated, Reason::Restoring]
+                .iter()
+                .any(|later| later.as_str() == reason)
+            {
+                return Ok(Some(message.to_owned()));
+            }
+            // A restart changes no spec, so the condition can be from before it.
+            if state.is(condition::STALLED) && !matches!(change, Change::Restart(_)) {
+                return unfinished(message.to_owned());
+            }
+        }
+        if Instant::now() > deadline {
+            return unfinished(format!(
+                "not done after {minutes} min, and the operator keeps trying: {message}"
+            ));
+        }
+        console.activity("waiting", message);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// A change of a `DevMachine`.
@@ -42,8 +104,8 @@ enum Change {
     Restart(&'static str),
 }
 
-/// Returns the past tense of the command, the name of its node, and its change.
-fn action(command: &PowerCommand) -> (&'static str, &str, Change) {
+/// Returns the past tense of the command, the name of its node, its timeout and its change.
+fn action(command: &PowerCommand) -> (&'static str, &str, u32, Change) {
     let (step, args, change) = match command {
         PowerCommand::Halt(args) => ("halted", args, Change::Power(DesiredPowerState::Halted)),
         PowerCommand::Start(args) => ("started", args, Change::Power(DesiredPowerState::Running)),
@@ -54,10 +116,32 @@ fn action(command: &PowerCommand) -> (&'static str, &str, Change) {
         PowerCommand::Isolate(args) => ("isolated", args, Change::Network(NetworkConnection::Isolated)),
         PowerCommand::Rejoin(args) => ("rejoined", args, Change::Network(NetworkConnection::Connected)),
     };
-    (step, &args.name, change)
+    (step, &args.node.name, args.timeout, change)
 }
 
 impl Change {
+    fn is_done(self, machine: &DevMachine) -> bool {
+        let power = machine.status.as_ref().and_then(|status| status.power_state);
+        let state = machine.state();
+        let is_isolated = state
+            .condition(condition::INFRASTRUCTURE_READY)
+            .is_some_and(|found| found.reason == Reason::Isolated.as_str());
+        match self {
+            Self::Power(DesiredPowerState::Running) => power == Some(PowerState::Running),
+            Self::Power(DesiredPowerState::Halted) => power == Some(PowerState::Off),
+            // A machine that is off is not started for a suspension.
+            Self::Power(DesiredPowerState::Suspended) => {
+                matches!(power, Some(PowerState::Paused | PowerState::Off))
+            }
+            Self::Network(NetworkConnection::Isolated) => {
+                is_isolated || machine.spec.power_state != DesiredPowerState::Running
+            }
+            Self::Network(NetworkConnection::Connected) => !is_isolated,
+            // The operator removes it when the machine is off.
+            Self::Restart(_) => !machine.annotations().contains_key(RESTART_ANNOTATION),
+        }
+    }
+
     /// Returns the merge patch, or `None` if the machine has the change.
     fn patch(self, machine: &DevMachine) -> Result<Option<Value>, Error> {
         let (spec, key) = (&machine.spec, Key::of(machine));
@@ -124,6 +208,16 @@ mod tests {
             message.contains("is halted: start it first") && message.contains("start demo-workers-0"),
             "{message}"
         );
+    }
+
+    #[test]
+    fn node_is_halted_only_when_it_is_off() {
+        let with = |power| DevMachine {
+            status: serde_json::from_value(json!({"powerState": power})).unwrap(),
+            ..machine("demo-workers-0", "Halted")
+        };
+        let halt = Change::Power(DesiredPowerState::Halted);
+        assert!(!halt.is_done(&with("Running")) && halt.is_done(&with("Off")));
     }
 
     #[test]
