@@ -48,6 +48,9 @@ fn show_instance(instance: &Instance, console: &Console) -> Result<bool, Error> 
     for (name, pid) in &processes {
         console.print(&format!("process     {name} ({pid}), log {}", instance.log(name).display()));
     }
+    for problem in instance.problems() {
+        console.print(&format!("warning     {problem}"));
+    }
     let runs = processes.iter().any(|(name, _)| name == "kube-apiserver");
     if !runs {
         console.print("process     the seed does not run; run `kubectl seedbed start` to start it");

@@ -26,7 +26,9 @@ const MONOLITHIC_DAEMON: &str = "libvirtd";
 /// The daemons that replace it on some distributions, each with one driver; see <https://libvirt.org/daemons.html>.
 const MODULAR_DAEMONS: [&str; 4] = ["virtnetworkd", "virtstoraged", "virtqemud", "virtlxcd"];
 
-const READY_TIMEOUT: Duration = Duration::from_mins(1);
+/// Both are longer than the supervisor needs to restart a daemon that hangs.
+const READY_TIMEOUT: Duration = Duration::from_mins(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// The configuration of libvirt's QEMU driver in the instance's namespaces. Guests run as root. There is no
 /// security driver, and libvirt changes neither cgroups nor file owners, because these belong to the
@@ -61,6 +63,17 @@ const PEERS_HOOK: &str = include_str!("../../../config/libvirt/seedbed-peers");
 
 pub(crate) fn is_daemon(unit: &str) -> bool {
     unit == MONOLITHIC_DAEMON || MODULAR_DAEMONS.contains(&unit)
+}
+
+/// Returns a URI that the unit serves, if it is one of libvirt's daemons.
+pub(crate) fn uri_of_daemon(unit: &str) -> Option<&'static str> {
+    Some(match unit {
+        MONOLITHIC_DAEMON | "virtnetworkd" => "network:///system",
+        "virtqemud" => "qemu:///system",
+        "virtlxcd" => "lxc:///system",
+        "virtstoraged" => "storage:///system",
+        _ => return None,
+    })
 }
 
 /// Returns the daemon that runs machines of this URI in the instance, and its socket in the instance's mount namespace.
@@ -142,8 +155,19 @@ pub(crate) fn virsh(
     purpose: &str,
     arguments: &[&str],
 ) -> Result<String> {
-    let mut command = instance.command(settings, "virsh");
-    command::run(purpose, command.args(["--quiet", "--connect", settings.libvirt_uri()]).args(arguments))
+    let mut virsh = instance.command(settings, "timeout");
+    command::within(CALL_TIMEOUT, &mut virsh).args(["virsh", "--quiet", "--connect", settings.libvirt_uri()]);
+    command::run(purpose, virsh.args(arguments)).map_err(|error| {
+        if !command::is_timeout(&error) {
+            return error;
+        }
+        Error::TimedOut {
+            what: "libvirt did not answer".to_owned(),
+            timeout: CALL_TIMEOUT,
+            found: format!("failed to {purpose}"),
+            log: instance.log(machine_daemon(instance, settings.libvirt_uri()).0),
+        }
+    })
 }
 
 /// Runs a listing command of virsh and returns the names in its output.

@@ -5,10 +5,10 @@ use std::{env, path::Path, process::Command, thread, time::Duration};
 use nix::{sys::signal::Signal, unistd::geteuid};
 
 use crate::{
-    components::{argocd, monitoring},
+    components::{argocd, monitoring, pool_image},
     error::Result,
     instance::{Instance, LibvirtMode, Settings, unit::Unit},
-    supervisor::SupervisorHandle,
+    supervisor::{self, SupervisorHandle},
     system::{files::percent_encoded, machine_network, process::ProcessId},
 };
 
@@ -16,6 +16,15 @@ impl Instance {
     /// Returns the names and process IDs of the running processes, including `supervisor`.
     pub fn processes(&self) -> Result<Vec<(String, i32)>> {
         SupervisorHandle::new(self).processes()
+    }
+
+    /// Describes what is wrong with the instance's processes and its storage pool, each with what happens next.
+    pub fn problems(&self) -> Vec<String> {
+        let pool = "the file system of the storage pool has shut down, probably because the disk was full: free some space, and run `kubectl seedbed start`";
+        supervisor::problems(self)
+            .into_iter()
+            .chain(pool_image::is_dead(self).then(|| pool.to_owned()))
+            .collect()
     }
 
     /// Returns the names and addresses of the instance's web pages.

@@ -1,6 +1,6 @@
 //! The supervisor, a background process that keeps an instance's processes running.
 //!
-//! It starts a process for each of the instance's unit files, and restarts processes that exit. On SIGHUP, it
+//! It starts a process for each of the instance's unit files, and restarts processes that exit or hang. On SIGHUP, it
 //! reads the unit files again. On SIGTERM, it stops all processes in order. If it is killed, its processes
 //! die with it, except for virtual machines. The supervisor also connects the machine to the instance's
 //! network namespace.
@@ -8,6 +8,7 @@
 mod backoff;
 mod control;
 mod port_forward;
+mod probe;
 mod process;
 
 use std::{fs::File, thread, time::Duration};
@@ -17,8 +18,11 @@ use signal_hook::{
     iterator::Signals,
 };
 
-pub(crate) use self::control::{NAME, SupervisorHandle};
 use self::process::ProcessRunner;
+pub(crate) use self::{
+    control::{NAME, SupervisorHandle},
+    probe::problems,
+};
 use crate::{
     components::pool_image,
     error::{Error, Result},

@@ -1,4 +1,4 @@
-//! Runs a unit's process, and restarts it when it exits.
+//! Runs a unit's process, and restarts it when it exits or stops answering.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -15,7 +15,7 @@ use nix::{
     unistd::Pid,
 };
 
-use super::backoff::Backoff;
+use super::{backoff::Backoff, probe::Probe};
 use crate::{
     instance::{Instance, unit::Unit},
     system::{files, log::log_line, process::ProcessId},
@@ -26,6 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A log larger than this is rotated when its process restarts. One old log is kept.
 const MAX_LOG_BYTES: u64 = 32 << 20;
 
+type NewProbe = fn(&Instance, &Unit) -> Option<Probe>;
+
 /// A thread that runs a unit's process.
 pub(super) struct ProcessRunner {
     pub(super) unit: Unit,
@@ -35,11 +37,15 @@ pub(super) struct ProcessRunner {
 
 impl ProcessRunner {
     pub(super) fn start(instance: &Instance, unit: Unit) -> Self {
+        Self::with_probe(instance, unit, Probe::of)
+    }
+
+    pub(super) fn with_probe(instance: &Instance, unit: Unit, probe: NewProbe) -> Self {
         let (stop, stopped) = mpsc::channel();
         let (instance, supervised) = (instance.clone(), unit.clone());
         // Linux sends the parent-death signal when the parent thread ends, so this thread has to live as long
         // as the process.
-        let thread = thread::spawn(move || run(&instance, &supervised, &stopped));
+        let thread = thread::spawn(move || run(&instance, &supervised, probe, &stopped));
         Self { unit, stop, thread }
     }
 
@@ -52,13 +58,13 @@ impl ProcessRunner {
     }
 }
 
-fn run(instance: &Instance, unit: &Unit, stop: &Receiver<()>) {
+fn run(instance: &Instance, unit: &Unit, probe: NewProbe, stop: &Receiver<()>) {
     let mut backoff = Backoff::new();
     loop {
         let started = Instant::now();
         let result = match spawn(instance, unit) {
             Ok(mut child) => {
-                let status = wait_for_exit(&mut child, unit, stop);
+                let status = wait_for_exit(&mut child, unit, probe(instance, unit).as_ref(), stop);
                 if let Err(error) = files::remove(&instance.pid_file(&unit.name)) {
                     log_line(&format!("{}: {error}", unit.name));
                 }
@@ -95,8 +101,17 @@ fn spawn(instance: &Instance, unit: &Unit) -> io::Result<Child> {
 }
 
 /// Waits until the process exits, and returns its status. Returns `None` if the runner stopped the process.
-fn wait_for_exit(child: &mut Child, unit: &Unit, stop: &Receiver<()>) -> Option<ExitStatus> {
+fn wait_for_exit(
+    child: &mut Child,
+    unit: &Unit,
+    probe: Option<&Probe>,
+    stop: &Receiver<()>,
+) -> Option<ExitStatus> {
     loop {
+        // A process that hangs would not handle SIGTERM.
+        if probe.is_some_and(Probe::has_failed) {
+            let _ = child.kill();
+        }
         if let Some(status) = exit_status(child) {
             return Some(status);
         }

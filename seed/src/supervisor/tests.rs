@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{process::ProcessRunner, reload};
+use super::{probe::Probe, process::ProcessRunner, reload};
 use crate::{
     instance::{Instance, unit::Unit},
     system::process::ProcessId,
@@ -61,6 +61,24 @@ fn restarts_exited_process_and_appends_to_log() {
     });
     runner.stop();
     assert!(!instance.pid_file("a").exists());
+}
+
+#[test]
+fn restarts_and_reports_a_process_that_stops_answering() {
+    let root = temp_dir("silent");
+    let instance = instance(&root);
+    let probe = |instance: &Instance, unit: &Unit| {
+        let hangs = instance.path("hangs");
+        Some(Probe::start(instance, &unit.name, Duration::from_millis(5), Box::new(move || !hangs.exists())))
+    };
+    let runner = ProcessRunner::with_probe(&instance, shell("a", "trap '' TERM; exec sleep 600"), probe);
+    let first = wait_for("the process starts", || process(&instance, "a"));
+    assert_eq!(instance.problems(), [""; 0]);
+    fs::write(instance.path("hangs"), "").unwrap();
+    wait_for("the process is killed", || (!first.is_running()).then_some(()));
+    assert!(instance.problems().concat().contains("a stopped answering, and was restarted"));
+    wait_for("another one starts", || process(&instance, "a").filter(|found| *found != first));
+    runner.stop();
 }
 
 #[test]

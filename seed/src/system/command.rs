@@ -3,6 +3,7 @@
 use std::{
     io::Write,
     process::{Command, Output, Stdio},
+    time::Duration,
 };
 
 use crate::error::{Error, Result};
@@ -26,6 +27,17 @@ pub(crate) fn run_with_input(purpose: &str, command: &mut Command, input: &str) 
 /// Runs a program to completion and returns true if its exit status is 0.
 pub(crate) fn succeeds(command: &mut Command) -> Result<bool> {
     Ok(run_to_end(command.stdin(Stdio::null()), None)?.status.success())
+}
+
+/// Gives the program `timeout` its options. The program that it limits and its arguments follow.
+pub(crate) fn within(limit: Duration, timeout: &mut Command) -> &mut Command {
+    // In the foreground, the program gets Ctrl-C.
+    timeout.args(["--foreground", "--kill-after=5", &limit.as_secs().to_string()])
+}
+
+/// Returns true if `timeout` has ended the program.
+pub(crate) fn is_timeout(error: &Error) -> bool {
+    matches!(error, Error::Command { status, .. } if status.ends_with(": 124") || status.ends_with(": 137"))
 }
 
 fn run_to_end(command: &mut Command, input: Option<&str>) -> Result<Output> {

@@ -30,6 +30,8 @@ pub(super) struct Facts {
     /// `max_user_instances` and `max_user_watches`.
     pub(super) inotify: Option<(u64, u64)>,
     pub(super) uses_resolved: bool,
+    /// What is wrong with the instance that exists.
+    pub(super) problems: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,6 +82,7 @@ impl Facts {
             routes: read("/proc/net/route").lines().filter_map(route).collect(),
             inotify: inotify("instances").zip(inotify("watches")),
             uses_resolved: dns::uses_resolved(),
+            problems: instance.problems(),
         })
     }
 }

@@ -11,8 +11,8 @@ const GIB: u64 = 1 << 30;
 const MIN_MEMORY_GIB: u64 = 7;
 /// A release with its images, or the disks of the sample.
 const MIN_FREE_GIB: u64 = 12;
-/// What an instance that has its disks needs to go on.
-const MIN_RESERVE_GIB: u64 = 2;
+/// What an instance that has its disks needs to go on. Its pool leaves 1 GiB to the computer, and its host warns 3 GiB before that.
+const MIN_RESERVE_GIB: u64 = 4;
 /// What the guest image sets.
 const GUEST_INOTIFY: (u64, u64) = (8192, 524_288);
 /// The default of Linux. libvirt, its DNS servers and the seed each need instances.
@@ -60,6 +60,7 @@ pub(super) fn all(facts: &Facts) -> Vec<Finding> {
             ("resolver", resolver(facts)),
         ]);
     }
+    findings.extend(facts.problems.iter().map(|text| ("instance", (Level::Warning, text.clone()))));
     findings.into_iter().map(|(topic, (level, text))| Finding { level, topic, text }).collect()
 }
 
@@ -244,6 +245,7 @@ mod tests {
             routes: routes("0.0.0.0/1"),
             inotify: Some((128, 65_536)),
             uses_resolved: true,
+            problems: Vec::new(),
         }
     }
 
