@@ -20,6 +20,9 @@ use_instance() {
   kubectl-seedbed --instance "$1" down --force >/dev/null
 }
 
+# A test can name a function that cleans up once its instances are removed.
+after_instances=''
+
 # After a failure, tests print what helps to find its cause.
 describe() { :; }
 
@@ -32,6 +35,7 @@ finish() {
     echo "kept $work and the instances ${instances[*]}"
   else
     for instance in "${instances[@]}"; do kubectl-seedbed --instance "$instance" down --force >/dev/null || status=1; done
+    "${after_instances:-true}" || status=1
     remove_tree "$work"
   fi
   if [ "$status" -eq 0 ]; then echo "test result: ok. $passed passed; 0 failed;"; else echo "test result: FAILED. $passed passed; 1 failed;"; fi
