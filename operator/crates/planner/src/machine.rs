@@ -322,7 +322,7 @@ pub fn decide(observed: &MachineObservation) -> Decision {
                 "the host has a domain of the same name that does not belong to this machine ({whose}): give the cluster or pool of this machine another name, or delete the domain if nobody needs it"
             ),
         ),
-        _ if observed.replaced => stop_for_restore(&observed.domain),
+        _ if observed.replaced => stop_for_restore(&observed.domain, observed.shutdown),
         Some(domain) if observed.rest == Some(Rest::ShutDown) && domain.power != Power::Off => {
             power::shut_down(observed, domain)
         }
@@ -348,9 +348,16 @@ pub fn decide(observed: &MachineObservation) -> Decision {
     }
 }
 
-fn stop_for_restore(domain: &Observed<Option<Domain>>) -> Decision {
+fn stop_for_restore(domain: &Observed<Option<Domain>>, shutdown: Shutdown) -> Decision {
     if is_on(domain) {
-        return Decision::Run(Effect::FlushAndPowerOff);
+        // A guest that shuts down writes its caches by itself, and its agent can end at any moment.
+        return match shutdown {
+            Shutdown::NotStarted => Decision::Run(Effect::FlushAndPowerOff),
+            Shutdown::InProgress => {
+                wait(Reason::ShuttingDown, "the guest is shutting down", RequeueHint::Soon)
+            }
+            Shutdown::Overdue => Decision::Run(Effect::PowerOff),
+        };
     }
     wait(Reason::Restoring, "off, because a ClusterRestore replaces the machines", RequeueHint::Later)
 }
@@ -585,7 +592,7 @@ pub fn decide_deletion(observed: &MachineDeletion) -> Decision {
         );
     }
     if observed.awaits_snapshot {
-        return stop_for_restore(&observed.domain);
+        return stop_for_restore(&observed.domain, Shutdown::NotStarted);
     }
     if observed.retain {
         return match known!(observed.domain, Reason::HostUnreachable) {

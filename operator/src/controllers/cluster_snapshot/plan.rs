@@ -5,14 +5,15 @@ use std::sync::Arc;
 use kube::ResourceExt;
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{
-    BootstrapPhase, ClusterSnapshot, DevCluster, DevMachine, DevMachineSpec, HypervisorHost, MachineRole,
+    BootstrapPhase, ClusterSnapshot, DesiredPowerState, DevCluster, DevMachine, DevMachineSpec,
+    HypervisorHost, MachineRole, PowerState,
 };
 use seedbed_hypervisor::{DiskCopies, Hypervisor, HypervisorError};
 use seedbed_pki::ClusterPki;
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::decision::{RequeueHint, Wait};
-use seedbed_planner::names;
 use seedbed_planner::snapshot::{Contents, Member, RescuedDisk};
+use seedbed_planner::{hibernation, names};
 
 use crate::cache::live;
 use crate::capabilities;
@@ -21,7 +22,9 @@ use crate::hosts::disks::{self, Disk};
 use crate::hosts::guest::guest_of;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
-use crate::resources::cluster::{applied_settings, as_applied, is_initialized, missing_host};
+use crate::resources::cluster::{
+    applied_settings, as_applied, hibernation_stage, is_initialized, missing_host,
+};
 use crate::resources::{machine, snapshot, worker_version};
 
 pub struct Plan {
@@ -67,10 +70,7 @@ pub async fn load(
     };
     let mut machines = live::machines(&ctx.client, &cluster).await?;
     // An operation has its own reasons to go on, and its cluster may be ruined.
-    if let (None, Some(changing)) =
-        (snapshot::operation(snapshot), machines.iter().find(|found| is_changing(found)))
-    {
-        let message = format!("waiting until {} has joined or left the cluster", changing.name_any());
+    if let (None, Some(message)) = (snapshot::operation(snapshot), change_in_progress(&cluster, &machines)) {
         return Ok(Err(Wait { requeue: RequeueHint::Soon, ..Wait::new(Reason::TakingSnapshot, message) }));
     }
     let (capabilities, hypervisor) = (capabilities::of(&host.spec), ctx.hosts.hypervisor(&host));
@@ -178,6 +178,26 @@ fn rescued(machine: &DevMachine, disk: &Disk) -> RescuedDisk {
     }
 }
 
+fn change_in_progress(cluster: &DevCluster, machines: &[DevMachine]) -> Option<String> {
+    machines.iter().find_map(|found| {
+        let name = found.name_any();
+        if is_changing(found) {
+            return Some(format!("waiting until {name} has joined or left the cluster"));
+        }
+        (!cluster.spec.paused && is_going_down(found, cluster))
+            .then(|| format!("waiting until {name} has shut down"))
+    })
+}
+
+/// A guest that shuts down cannot be frozen. libvirtd 11.3 can also hang if a container machine ends while a command is written to it.
+fn is_going_down(machine: &DevMachine, cluster: &DevCluster) -> bool {
+    let Some(status) = &machine.status else { return false };
+    let is_wanted_off = machine.spec.power_state == DesiredPowerState::Halted
+        || machine.annotations().contains_key(names::RESTART_ANNOTATION)
+        || hibernation::is_resting(hibernation_stage(cluster));
+    status.power_state == Some(PowerState::Running) && (is_wanted_off || status.shutdown_started_at.is_some())
+}
+
 fn is_changing(machine: &DevMachine) -> bool {
     machine.metadata.deletion_timestamp.is_some()
         || machine::bootstrap(machine).is_some_and(|bootstrap| bootstrap.phase == BootstrapPhase::Started)
@@ -201,4 +221,26 @@ fn member(machine: &DevMachine, allocations: &Allocations) -> Option<Member> {
         annotations,
         uid,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::objects::new_cluster;
+
+    #[test]
+    fn snapshot_waits_for_a_node_that_shuts_down() {
+        let waits = |wanted: &str, power: &str| {
+            let spec = json!({
+                "clusterRef": {"name": "demo"}, "hostRef": {"name": "local"}, "role": "Worker", "version": "v1.35.4",
+                "machine": {"cpus": 1, "memory": "1Gi", "disk": "8Gi"}, "templateHash": "a", "powerState": wanted,
+            });
+            let machine = json!({"metadata": {"name": "a"}, "spec": spec, "status": {"powerState": power}});
+            change_in_progress(&new_cluster(), &[serde_json::from_value(machine).unwrap()])
+        };
+        assert_eq!(waits("Halted", "Running").as_deref(), Some("waiting until a has shut down"));
+        assert_eq!([waits("Halted", "Off"), waits("Running", "Running")], [None, None]);
+    }
 }

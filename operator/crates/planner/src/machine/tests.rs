@@ -175,6 +175,17 @@ fn failed_observation_causes_no_effect() {
 }
 
 #[test]
+fn restore_lets_a_guest_finish_its_shutdown() {
+    let with = |shutdown| {
+        let domain = Observed::Known(Some(domain(Power::Running)));
+        decide(&MachineObservation { replaced: true, domain, shutdown, ..new_machine(MachineRole::Worker) })
+    };
+    assert_eq!(with(Shutdown::NotStarted), Decision::Run(Effect::FlushAndPowerOff));
+    assert!(matches!(with(Shutdown::InProgress), Decision::Wait(Wait { reason: Reason::ShuttingDown, .. })));
+    assert_eq!(with(Shutdown::Overdue), Decision::Run(Effect::PowerOff));
+}
+
+#[test]
 fn foreign_domain_is_left_alone() {
     let foreign_owner = Some("no owner in its metadata".into());
     let foreign_domain = Domain { foreign_owner, ..domain(Power::Off) };
