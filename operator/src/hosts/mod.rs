@@ -3,7 +3,6 @@
 pub mod capacity;
 mod concurrency_limit;
 mod connection;
-pub mod disks;
 pub mod guest;
 pub mod guest_jobs;
 mod host_cache;

@@ -14,9 +14,9 @@ use seedbed_planner::snapshot::space::RestoreSpace;
 
 use crate::capabilities;
 use crate::hosts::capacity::{claim, held, host_capacity, resource_request, snapshot_claim};
-use crate::hosts::disks;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
+use crate::reconcile::disks;
 use crate::reconcile::reservations::{self, Reservations};
 use crate::reconcile::snapshots::Source;
 use crate::resources::machine;

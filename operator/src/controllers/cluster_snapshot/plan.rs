@@ -18,10 +18,10 @@ use seedbed_planner::{hibernation, names};
 use crate::cache::live;
 use crate::capabilities;
 use crate::error::ReconcileError;
-use crate::hosts::disks::{self, Disk};
 use crate::hosts::guest::guest_of;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
+use crate::reconcile::disks::{self, Disk};
 use crate::resources::cluster::{
     applied_settings, as_applied, hibernation_stage, is_initialized, missing_host,
 };
