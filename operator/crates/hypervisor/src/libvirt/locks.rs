@@ -31,13 +31,12 @@ impl Drop for VolumeLock {
     }
 }
 
-/// One lock per domain, because all responses of a guest agent arrive on the same console. The number
-/// identifies the last synchronization.
+/// One lock per domain, because all responses of a guest agent arrive on the same console.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Consoles(Arc<Mutex<HashMap<String, Arc<Mutex<u32>>>>>);
+pub(super) struct Consoles(Arc<Mutex<HashMap<String, Arc<Mutex<()>>>>>);
 
 impl Consoles {
-    pub(super) fn of(&self, domain: &str) -> Arc<Mutex<u32>> {
+    pub(super) fn of(&self, domain: &str) -> Arc<Mutex<()>> {
         let mut consoles = self.0.lock();
         // The other locks are unused if nothing else refers to them.
         consoles.retain(|name, lock| name == domain || Arc::strong_count(lock) > 1);

@@ -103,7 +103,7 @@ impl Session {
 
 /// Returns false if libvirt has no PID for process 1, or the PID of a process that has ended. libvirt keeps the
 /// PID of the previous start until it learns the new one.
-fn has_init(domain: &Domain) -> bool {
+pub(super) fn has_init(domain: &Domain) -> bool {
     !signal_init(domain, sys::VIR_DOMAIN_PROCESS_SIGNAL_NOP).is_err_and(|error| {
         classify(&error) == ErrorKind::InvalidState || error.message().ends_with("No such process")
     })
