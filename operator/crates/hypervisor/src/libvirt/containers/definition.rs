@@ -7,6 +7,7 @@ use virt::storage_vol::StorageVol;
 use virt::stream::Stream;
 
 use crate::libvirt::session::Session;
+use crate::libvirt::volumes::completion_marker;
 use crate::libvirt::xml::{ContainerDisk, ContainerSources, pool_path, render_container};
 use crate::{DiskSpec, DomainSpec, HypervisorError};
 
@@ -69,12 +70,20 @@ impl Session {
     /// Returns the files of cloud-init's `NoCloud` volume as environment variables, such as
     /// `CLOUD_INIT_USER_DATA`. The volume has a FAT file system, which the host's kernel may not support.
     fn cloud_init_environment(&self, disk: &DiskSpec) -> Result<Vec<(String, String)>, HypervisorError> {
+        let pool = self.storage_pool()?;
         let volume = self
-            .find_volume(&self.storage_pool()?, &disk.volume)?
+            .find_volume(&pool, &disk.volume)?
             .ok_or_else(|| self.not_found(format!("volume {}", disk.volume)))?;
         let unreadable =
             |why: String| self.operation_failed(format!("cannot read volume {}: {why}", disk.volume));
-        let files = read_fat(self.download(&volume)?).map_err(|error| unreadable(error.to_string()))?;
+        let files = match read_fat(self.download(&volume)?) {
+            Ok(files) => files,
+            Err(error) => {
+                // A disk that fills or loses its power can keep the marker without the data. An incomplete volume is uploaded again.
+                self.remove_volume(&pool, &completion_marker(&disk.volume))?;
+                return Err(unreadable(format!("{error}; it is created again")));
+            }
+        };
         if let Some((name, content)) = files.iter().find(|(_, content)| content.len() > MAX_ENVIRONMENT_BYTES)
         {
             return Err(unreadable(format!(
