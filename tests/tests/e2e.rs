@@ -89,6 +89,7 @@ fn main() -> ExitCode {
         [SHORT, CONTAINERS] "hypervisor: the same with virtual machines" => hypervisor::virtual_machines_pass_conformance_suite,
         [CONTAINERS, LONG] "guest: runs jobs and survives a power cut" => hypervisor::runs_guest_jobs,
         [CONTAINERS] "guest: the same on an emulated virtual machine" => hypervisor::runs_emulated_guest_jobs,
+        [CONTAINERS] "guest: libvirt survives interrupted calls of the agent" => hypervisor::survives_interrupted_agent_calls,
         [SHORT, CONTAINERS, LONG] "creation: continues after the operator is killed" => creation::survives_killed_operator,
         [SHORT, CONTAINERS, LONG] "creation: nodes are Ready and DNS is available" => creation::nodes_and_dns_are_ready,
         [CONTAINERS, LONG] "creation: guests accept the settings of users" => creation::guests_accept_settings,

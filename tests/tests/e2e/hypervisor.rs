@@ -46,7 +46,12 @@ pub async fn runs_guest_jobs(ctx: TestContext) {
     run_tests(&ctx, machine_type(&ctx), "real_guest", &[]);
 }
 
-/// Does the same with an emulated virtual machine, while the environment's own machines are containers.
+/// Ends a container machine and kills its callers, a hundred times each.
+pub async fn survives_interrupted_agent_calls(ctx: TestContext) {
+    run_tests(&ctx, MachineType::Container, "real_guest", &["--ignored", "rounds::"]);
+}
+
+/// Runs the jobs of [`runs_guest_jobs`] in an emulated virtual machine, while the environment's own machines are containers.
 pub async fn runs_emulated_guest_jobs(ctx: TestContext) {
     run_tests(&ctx, MachineType::Emulated, "real_guest", &[]);
 }

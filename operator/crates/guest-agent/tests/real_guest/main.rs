@@ -8,29 +8,17 @@
 // Helpers may panic: this fails the test that calls them.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
-use std::collections::BTreeSet;
-use std::fs::File;
+mod machine;
+mod rounds;
+
 use std::future::Future;
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use seedbed_guest_agent::{
-    Guest, GuestCommand, GuestError, GuestFile, Job, JobState, StartOutcome, TokioSleep,
-};
-use seedbed_hypervisor::libvirt::{Libvirt, LibvirtConfig, Limits};
-use seedbed_hypervisor::{
-    AttachedDisk, Boot, ByteSource, DiskSpec, DomainSpec, DomainType, Hypervisor, NetworkSpec, NicSpec,
-    Owner, Reservation, VolumeFormat, VolumeSpec, WildcardDomain,
-};
-use uuid::Uuid;
-
-const MAC: &str = "52:54:00:5e:ed:0a";
-const ADDRESS: &str = "10.203.18.10";
-const INGRESS_ADDRESS: &str = "10.203.18.205";
-/// An upload to an emulated host takes minutes.
-const LIMIT: Duration = Duration::from_mins(20);
+use machine::{ADDRESS, INGRESS_ADDRESS, LIMIT, LocalFile, Made};
+use seedbed_guest_agent::{Guest, GuestCommand, GuestError, GuestFile, Job, JobState, StartOutcome};
+use seedbed_hypervisor::{AttachedDisk, DiskSpec, DomainType, Hypervisor, VolumeFormat};
 
 /// Runs a static pod without an API server and waits until its container is running.
 const POD: &str = r#"set -euo pipefail
@@ -62,168 +50,14 @@ until [ "$(ctr --namespace k8s.io tasks ls | grep -c RUNNING)" -ge 2 ]; do
   sleep 1
 done"#;
 
-#[derive(Debug)]
-struct LocalFile(PathBuf);
-
-impl ByteSource for LocalFile {
-    fn open(&self) -> io::Result<(Box<dyn Read + Send>, u64)> {
-        let file = File::open(&self.0)?;
-        let length = file.metadata()?.len();
-        Ok((Box::new(file), length))
-    }
-
-    fn describe(&self) -> String {
-        self.0.display().to_string()
-    }
-}
-
-struct Made {
-    host: Arc<Libvirt>,
-    owner: Owner,
-    network: NetworkSpec,
-    domain: DomainSpec,
-    volumes: Vec<String>,
-}
-
-impl Made {
-    fn plan() -> Option<Self> {
-        let uri = std::env::var("SEEDBED_LIBVIRT_URI").ok()?;
-        let pool = std::env::var("SEEDBED_LIBVIRT_POOL").unwrap_or_else(|_| "default".to_owned());
-        let (domain_type, root_format) = match std::env::var("SEEDBED_LIBVIRT_DOMAIN_TYPE").as_deref() {
-            Ok("kvm") => (DomainType::Kvm, VolumeFormat::Qcow2),
-            Ok("lxc") => (DomainType::Lxc, VolumeFormat::Raw),
-            _ => (DomainType::Qemu, VolumeFormat::Qcow2),
-        };
-        let prefix = format!("guest-test-{}", std::process::id());
-        let owner = Owner {
-            seed_uid: None,
-            namespace: "test".to_owned(),
-            cluster: prefix.clone(),
-            cluster_uid: prefix.clone(),
-            machine: Some("node".to_owned()),
-            machine_uid: Some(format!("{prefix}-node")),
-        };
-        let volumes =
-            ["base", "kernel", "initrd", "disk", "upgrade"].map(|name| format!("{prefix}.{name}")).to_vec();
-        Some(Self {
-            host: Arc::new(Libvirt::start(LibvirtConfig { uri, pool, limits: Limits::default() }).unwrap()),
-            network: NetworkSpec {
-                name: prefix.clone(),
-                bridge: "sb-guest-test".to_owned(),
-                cidr: "10.203.18.0/24".parse().unwrap(),
-                dns_domain: "guest.seedbed".to_owned(),
-                routed_through: None,
-                wildcard_domains: vec![WildcardDomain {
-                    is_exact: false,
-                    name: "guest.seedbed.test".to_owned(),
-                    address: INGRESS_ADDRESS.parse().unwrap(),
-                }],
-                reservations: vec![],
-                owner: owner.clone(),
-                records: BTreeSet::new(),
-            },
-            domain: DomainSpec {
-                name: format!("{prefix}.node"),
-                uuid: Uuid::new_v5(&Uuid::NAMESPACE_URL, prefix.as_bytes()),
-                owner: owner.clone(),
-                spec_hash: "1".to_owned(),
-                cpus: 2,
-                memory_bytes: 1 << 30,
-                domain_type,
-                boot: Boot::Direct {
-                    kernel: volumes[1].clone(),
-                    initrd: volumes[2].clone(),
-                    arguments: "root=/dev/vda rw console=ttyS0 net.ifnames=0 no_timer_check panic=10 quiet"
-                        .to_owned(),
-                },
-                disks: vec![DiskSpec {
-                    volume: volumes[3].clone(),
-                    format: root_format,
-                    read_only: false,
-                    serial: None,
-                }],
-                nics: vec![NicSpec { network: prefix, mac: MAC.to_owned() }],
-                shares: Vec::new(),
-            },
-            owner,
-            volumes,
-        })
-    }
-
-    async fn make(&self, release: &Path) {
-        let host = &self.host;
-        // libvirt probes QEMU at the first connection, which takes long on a busy machine.
-        let deadline = Instant::now() + Duration::from_mins(3);
-        while let Err(error) = host.host().await {
-            assert!(error.host_unreachable() && Instant::now() < deadline, "{error}");
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
-        host.ensure_network(&self.network).await.unwrap();
-        let reservation =
-            Reservation { mac: MAC.to_owned(), ip: ADDRESS.parse().unwrap(), hostname: "node".to_owned() };
-        host.reserve_address(&self.network.name, &self.owner, &reservation).await.unwrap();
-        let files = [
-            ("disk.qcow2", VolumeFormat::Qcow2),
-            ("vmlinuz", VolumeFormat::Raw),
-            ("initrd", VolumeFormat::Raw),
-        ];
-        for ((file, format), volume) in files.into_iter().zip(&self.volumes) {
-            let source = Arc::new(LocalFile(release.join(file)));
-            host.upload_volume(volume, format, source, None, LIMIT).await.unwrap();
-        }
-        let overlay = VolumeSpec {
-            name: self.volumes[3].clone(),
-            capacity_bytes: 20 << 30,
-            format: self.domain.disks[0].format,
-            backing: Some(self.volumes[0].clone()),
-        };
-        host.create_volume(&overlay).await.unwrap();
-        host.define_domain(&self.domain).await.unwrap();
-        host.start_domain(&self.domain.name, &self.owner).await.unwrap();
-    }
-
-    async fn remove(&self) {
-        self.host.destroy_domain(&self.domain.name, &self.owner).await.unwrap();
-        self.host.undefine_domain(&self.domain.name, &self.owner).await.unwrap();
-        for volume in self.volumes.iter().rev() {
-            self.host.delete_volume(volume).await.unwrap();
-        }
-        self.host.delete_network(&self.network.name, &self.owner).await.unwrap();
-    }
-
-    /// Returns the names of the test's objects that still exist.
-    async fn left(&self) -> Vec<String> {
-        let inventory = self.host.inventory().await.unwrap();
-        let domains = inventory.domains.into_iter().map(|domain| domain.name);
-        let networks = inventory.networks.into_iter().map(|network| network.name);
-        let volumes = inventory.volumes.into_iter().map(|volume| volume.name);
-        let all = domains.chain(networks).chain(volumes);
-        all.filter(|name| name.starts_with(&self.network.name)).collect()
-    }
-}
-
 #[tokio::test]
 async fn real_guest_runs_jobs_and_is_deleted() {
-    let (Some(made), Ok(release)) = (Made::plan(), std::env::var("SEEDBED_RELEASE")) else {
-        println!("not run: SEEDBED_LIBVIRT_URI or SEEDBED_RELEASE is not set");
-        return;
-    };
-    let made = Arc::new(made);
-    let under_test = Arc::clone(&made);
-    // A separate task, so that the objects are deleted even if the test fails.
-    let result = tokio::spawn(async move {
-        let begin = Instant::now();
-        under_test.make(Path::new(&release)).await;
+    let begin = Instant::now();
+    machine::with_machine(move |made, release| async move {
         step(begin, "uploaded, defined, started");
-        let pause = Arc::new(TokioSleep);
-        let guest =
-            Guest::new(under_test.host.clone(), &under_test.domain.name, under_test.owner.clone(), pause);
-        Check { begin, guest, made: under_test, release: release.into() }.all().await;
+        Check { begin, guest: made.guest(), made, release }.all().await;
     })
     .await;
-    made.remove().await;
-    result.unwrap();
-    assert_eq!(made.left().await, Vec::<String>::new());
 }
 
 fn step(begin: Instant, what: &str) {
@@ -276,6 +110,7 @@ impl Check {
             self.memory_is_limited().await;
             step(self.begin, "a process that took more memory than the machine has was killed");
             self.unread_console_blocks_nobody().await;
+            self.damaged_cloud_init_volume_becomes_incomplete().await;
         }
         self.upgrade_disk().await;
         step(self.begin, "the upgrade disk was attached, read, detached and attached again");
@@ -413,6 +248,25 @@ impl Check {
     async fn unread_console_blocks_nobody(&self) {
         let status = self.shell("timeout 20 head -c 1000000 /dev/zero >/dev/console; echo $?").await;
         assert_eq!(status, "0", "exit status after 1 MB of output");
+    }
+
+    /// The operator uploads an incomplete volume again.
+    async fn damaged_cloud_init_volume_becomes_incomplete(&self) {
+        let (host, mut domain) = (&self.made.host, self.made.domain.clone());
+        let volume = format!("{}.cidata", domain.name);
+        let not_fat = Arc::new(LocalFile(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml").into()));
+        host.upload_volume(&volume, VolumeFormat::Raw, not_fat, None, LIMIT).await.unwrap();
+        domain.spec_hash = "2".to_owned();
+        domain.disks.push(DiskSpec {
+            volume: volume.clone(),
+            format: VolumeFormat::Raw,
+            read_only: true,
+            serial: None,
+        });
+        let error = host.define_domain(&domain).await.unwrap_err();
+        let is_complete = host.volume(&volume).await.unwrap().unwrap().complete;
+        host.delete_volume(&volume).await.unwrap();
+        assert!(!is_complete, "{error}");
     }
 
     async fn attached(&self) -> Vec<String> {
