@@ -79,8 +79,8 @@ pub struct ControllerContext {
     pub backoff: Arc<Backoff>,
     /// Settings from the command line.
     pub settings: Settings,
-    /// Watched objects of all kinds.
     pub uptime: Uptime,
+    /// Watched objects of all kinds.
     pub caches: ObjectCaches,
     pub cluster_state: Arc<ClusterState>,
     pub child_clients: ChildClients,
