@@ -30,6 +30,7 @@ fn ready() -> MachineObservation {
         restart: None,
         shutdown: Shutdown::NotStarted,
         resize: None,
+        cluster_deleting: false,
         control_plane_missing: false,
         capacity: Observed::Known(Ok(())),
         release: Observed::Known(Ok(())),

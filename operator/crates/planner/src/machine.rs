@@ -174,6 +174,8 @@ pub struct MachineObservation {
     pub shutdown: Shutdown,
     /// The progress towards other processors or memory; none if the domain has those that it should.
     pub resize: Option<Resize>,
+    /// Whether the cluster is being deleted.
+    pub cluster_deleting: bool,
     /// Whether the machine is a worker without an address, and its cluster has no control plane machine.
     pub control_plane_missing: bool,
     /// Whether the host has capacity for the machine, if it has no address yet or is to be resized. The error
@@ -344,6 +346,10 @@ pub fn decide(observed: &MachineObservation) -> Decision {
             RequeueHint::Later,
         ),
         Some(domain) => power::decide(observed, domain),
+        // A restore or a pool can create a machine just after the cluster has seen none and has gone on to delete its network.
+        None if observed.cluster_deleting => {
+            wait(Reason::Deleting, "the cluster is being deleted", RequeueHint::Later)
+        }
         None => decide_provisioning(observed),
     }
 }

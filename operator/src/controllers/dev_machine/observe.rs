@@ -196,6 +196,7 @@ pub async fn observe(
         restart: requested_restart(&scope.machine),
         shutdown: shutdown(&status, now),
         resize: None,
+        cluster_deleting: scope.cluster.metadata.deletion_timestamp.is_some(),
         control_plane_missing: false,
         capacity: Observed::NOT_READ,
         release: Observed::NOT_READ,

@@ -19,6 +19,7 @@ fn new_machine(role: MachineRole) -> MachineObservation {
         restart: None,
         shutdown: Shutdown::NotStarted,
         resize: None,
+        cluster_deleting: false,
         control_plane_missing: false,
         capacity: Observed::Known(Ok(())),
         release: Observed::Known(Ok(())),
@@ -126,6 +127,13 @@ fn machine_is_created_in_order() {
     ];
     assert_eq!(run(&mut observed), expected);
     assert_eq!(decide(&observed), Decision::Done);
+}
+
+#[test]
+fn nothing_is_created_for_a_cluster_that_is_being_deleted() {
+    let mut observed =
+        MachineObservation { cluster_deleting: true, ..new_machine(MachineRole::ControlPlane) };
+    assert_eq!(run(&mut observed), []);
 }
 
 #[test]
