@@ -14,9 +14,13 @@ fn print_output(output: &str) {
 
 /// Runs a test program of another crate for this type of machines.
 fn run_tests(ctx: &TestContext, machines: MachineType, name: &str, arguments: &[&str]) {
+    run_tests_at(ctx, machines, machines.uri(), name, arguments);
+}
+
+fn run_tests_at(ctx: &TestContext, machines: MachineType, uri: &str, name: &str, arguments: &[&str]) {
     let mut program = ctx.env.test_program(name);
     program
-        .env("SEEDBED_LIBVIRT_URI", machines.uri())
+        .env("SEEDBED_LIBVIRT_URI", uri)
         .env("SEEDBED_LIBVIRT_DOMAIN_TYPE", machines.domain_type())
         .env("SEEDBED_LIBVIRT_POOL", "seedbed")
         .env("SEEDBED_RELEASE", &ctx.env.programs.release)
@@ -48,7 +52,10 @@ pub async fn runs_guest_jobs(ctx: TestContext) {
 
 /// Ends a container machine and kills its callers, a hundred times each.
 pub async fn survives_interrupted_agent_calls(ctx: TestContext) {
-    run_tests(&ctx, MachineType::Container, "real_guest", &["--ignored", "rounds::"]);
+    // With the second URI, the host counts as remote, so the calls use libvirt's streams.
+    for uri in [MachineType::Container.uri(), "lxc+unix:///system?socket=/run/libvirt/libvirt-sock"] {
+        run_tests_at(&ctx, MachineType::Container, uri, "real_guest", &["--ignored", "rounds::"]);
+    }
 }
 
 /// Runs the jobs of [`runs_guest_jobs`] in an emulated virtual machine, while the environment's own machines are containers.

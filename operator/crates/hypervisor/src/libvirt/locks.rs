@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -31,15 +32,39 @@ impl Drop for VolumeLock {
     }
 }
 
-/// One lock per domain, because all responses of a guest agent arrive on the same console.
+/// How long a container machine that was told to go off is expected to do so. One that has only begun to boot ignores the request.
+const ENDING_TIME: Duration = Duration::from_mins(2);
+
+/// The use of a container machine's console.
+#[derive(Debug, Default)]
+pub(super) struct Console {
+    /// Held during a command, because all responses of a guest agent arrive on the same console.
+    pub call: Mutex<()>,
+    /// Held while libvirtd has a stream to the console.
+    pub stream: Mutex<()>,
+    /// The domain's ID when it was last told to go off, and the time. Each start has another ID.
+    ending: Mutex<Option<(u32, Instant)>>,
+}
+
+impl Console {
+    pub(super) fn set_ending(&self, id: u32) {
+        *self.ending.lock() = Some((id, Instant::now()));
+    }
+
+    /// Returns the ID of the domain if it was recently told to go off.
+    pub(super) fn ending(&self) -> Option<u32> {
+        self.ending.lock().filter(|(_, since)| since.elapsed() < ENDING_TIME).map(|(id, _)| id)
+    }
+}
+
+/// The consoles by the names of their domains. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Consoles(Arc<Mutex<HashMap<String, Arc<Mutex<()>>>>>);
+pub(super) struct Consoles(Arc<Mutex<HashMap<String, Arc<Console>>>>);
 
 impl Consoles {
-    pub(super) fn of(&self, domain: &str) -> Arc<Mutex<()>> {
+    pub(super) fn of(&self, domain: &str) -> Arc<Console> {
         let mut consoles = self.0.lock();
-        // The other locks are unused if nothing else refers to them.
-        consoles.retain(|name, lock| name == domain || Arc::strong_count(lock) > 1);
+        consoles.retain(|_, console| Arc::strong_count(console) > 1 || console.ending().is_some());
         Arc::clone(consoles.entry(domain.to_owned()).or_default())
     }
 }

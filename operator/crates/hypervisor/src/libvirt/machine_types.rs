@@ -27,7 +27,7 @@ const VIRTUAL_MACHINES: MachineType = MachineType {
     start: |session, _, domain| {
         session.ok_if(domain.create(), || Ok(session.power(domain)? == PowerState::Running))
     },
-    request_shutdown: virt::domain::Domain::shutdown,
+    request_shutdown: |_, domain| domain.shutdown(),
     cut_power: |session, domain| {
         session.ok_if(domain.destroy(), || Ok(session.power(domain)? == PowerState::Off))
     },

@@ -15,7 +15,7 @@ impl Session {
         if self.power(&domain)? == PowerState::Off {
             return Ok(());
         }
-        let requested = (self.machine_type.request_shutdown)(&domain);
+        let requested = (self.machine_type.request_shutdown)(self, &domain);
         self.ok_if(requested, || Ok(self.power(&domain)? == PowerState::Off))
     }
 

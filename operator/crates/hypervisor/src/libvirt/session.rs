@@ -26,7 +26,7 @@ pub(super) struct MachineType {
     pub other_uri: fn(DomainType) -> Option<&'static str>,
     pub definition: fn(&Session, &DomainSpec) -> Outcome<String>,
     pub start: OnDomain,
-    pub request_shutdown: fn(&Domain) -> Result<(), Error>,
+    pub request_shutdown: fn(&Session, &Domain) -> Result<(), Error>,
     pub cut_power: fn(&Session, &Domain) -> Outcome,
     /// Why a suspension fails, if the driver reports no special error for that.
     pub suspension_hint: Option<&'static str>,

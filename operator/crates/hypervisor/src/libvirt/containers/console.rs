@@ -1,7 +1,7 @@
 //! Reaches the guest agent of a container machine, which listens on the machine's second console.
 //!
 //! libvirt's console streams are the last resort, because they can hang libvirtd 11.3, and with it all machines of the host. Its main thread
-//! can spin after a write to a machine that has just gone off, and can deadlock when a client with an open stream is killed.
+//! spins if a machine goes off while the stream has data for it, and can deadlock when a client with an open stream is killed.
 
 use std::time::{Duration, Instant};
 
@@ -13,10 +13,13 @@ use super::agent::{self, AgentError, SYNC_TIMEOUT, Terminal};
 use super::local_terminal::LocalTerminal;
 use super::power::has_init;
 use crate::HypervisorError;
+use crate::libvirt::locks::Console;
 use crate::libvirt::session::Session;
 
 /// Alias of the console that the agent listens on.
 const CONSOLE: &str = "console1";
+/// How long a machine that is to go off waits for a command on a stream.
+const STREAM_PATIENCE: Duration = Duration::from_secs(20);
 
 impl Session {
     /// Sends a command to the guest agent of a container machine and returns the response.
@@ -29,13 +32,13 @@ impl Session {
     ) -> Result<String, HypervisorError> {
         let operation = self.operation.clone();
         let console = self.consoles.of(name);
-        let Some(_alone) = console.try_lock_until(Instant::now() + SYNC_TIMEOUT + timeout) else {
+        let Some(_alone) = console.call.try_lock_until(Instant::now() + SYNC_TIMEOUT + timeout) else {
             let message = "other commands are waiting for this guest agent; nothing was sent".to_owned();
             return Err(HypervisorError::Busy { operation, message });
         };
         let answer = match self.local_terminal(name, domain) {
             Some(mut terminal) => agent::call(&mut terminal, command, timeout),
-            None => self.call_on_stream(domain, command, timeout),
+            None => self.call_on_stream(&console, domain, command, timeout),
         };
         answer.map_err(|error| match error {
             AgentError::Unresponsive(message) if !self.connect.is_alive().unwrap_or(false) => {
@@ -49,6 +52,16 @@ impl Session {
         })
     }
 
+    /// Waits until the machine has no stream, and opens no other one until its next start. libvirtd keeps the data that the guest does not
+    /// read, and a client cannot take it back.
+    pub(super) fn close_console(&self, domain: &Domain) {
+        if let (Ok(name), Some(id)) = (domain.name(), domain.id()) {
+            let console = self.consoles.of(&name);
+            console.set_ending(id);
+            drop(console.stream.try_lock_for(STREAM_PATIENCE));
+        }
+    }
+
     fn local_terminal(&self, name: &str, domain: &Domain) -> Option<LocalTerminal> {
         if !self.connect.uri().is_ok_and(|uri| is_local(&uri)) {
             return None;
@@ -59,10 +72,15 @@ impl Session {
 
     fn call_on_stream(
         &self,
+        console: &Console,
         domain: &Domain,
         command: &str,
         timeout: Duration,
     ) -> Result<String, AgentError> {
+        let _open = console.stream.lock();
+        if console.ending().is_some_and(|id| domain.id() == Some(id)) {
+            return Err(AgentError::Unresponsive("the machine is going off".to_owned()));
+        }
         if !has_init(domain) {
             return Err(AgentError::machine_is_off());
         }

@@ -73,6 +73,7 @@ impl Session {
     /// unconfined processes, which the containers of pods are not. It also fails while processes are still
     /// exiting.
     pub fn cut_power(&self, domain: &Domain) -> Result<(), HypervisorError> {
+        self.close_console(domain);
         let deadline = Instant::now() + POWER_OFF_TIMEOUT;
         // Fails if process 1 has already ended.
         if let Err(error) = signal_init(domain, sys::VIR_DOMAIN_PROCESS_SIGNAL_KILL) {
@@ -117,6 +118,7 @@ fn signal_init(domain: &Domain, signal: sys::virDomainProcessSignal) -> Result<(
 }
 
 /// libvirt's own request reaches only other init systems.
-pub fn request_shutdown(domain: &Domain) -> Result<(), Error> {
+pub(in crate::libvirt) fn request_shutdown(session: &Session, domain: &Domain) -> Result<(), Error> {
+    session.close_console(domain);
     signal_init(domain, SYSTEMD_POWER_OFF)
 }
