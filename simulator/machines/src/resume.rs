@@ -104,6 +104,10 @@ impl SimulatedMachines {
         if self.api(job.api_server).is_some() {
             self.with_disk(&job.boot, |disk| disk.os.finish_job(&job.token, 0));
             self.report_ready(&job.boot);
+            if job.is_first {
+                // The snapshot can be from before CoreDNS was available.
+                self.start_dns(job.api_server);
+            }
         } else if self.with_disk(&job.boot, |_| ()).is_some() {
             self.after(RETRY_INTERVAL, move |machines| machines.finish_resume(job));
         }
