@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 use seedbed_hypervisor::{Boot, DomainSpec, DomainType, Owner};
-use seedbed_simulated_apiserver::Kind;
+use seedbed_simulated_apiserver::{Kind, Propagation};
 use seedbed_simulated_machines::SimulatedMachines;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -83,10 +83,10 @@ impl SimulationRun {
                 let _ = env.patch_spec("DevCluster", CLUSTERS[*cluster], &json!({"deletionPolicy": policy}));
             }
             Action::DeleteCluster(cluster, propagation) => {
-                let _ = env.cascade_delete("DevCluster", CLUSTERS[*cluster], *propagation);
+                self.delete_as_user("DevCluster", CLUSTERS[*cluster], *propagation);
             }
             Action::DeletePool(pool, propagation) => {
-                let _ = env.cascade_delete("NodePool", POOLS[*pool].0, *propagation);
+                self.delete_as_user("NodePool", POOLS[*pool].0, *propagation);
             }
             Action::CreateUpgradePlan(cluster) => {
                 let name = CLUSTERS[*cluster];
@@ -115,7 +115,7 @@ impl SimulationRun {
             Action::DamageSnapshot(cluster) => self.damage_snapshot(CLUSTERS[*cluster]),
             Action::DeleteUpgrade(cluster, which) => {
                 if let Some(name) = self.nth_upgrade(CLUSTERS[*cluster], *which) {
-                    let _ = env.delete("ClusterUpgrade", &name);
+                    self.delete_as_user("ClusterUpgrade", &name, Propagation::Background);
                 }
             }
             Action::ClearStatus(cluster, which) => {
@@ -144,7 +144,9 @@ impl SimulationRun {
                 self.patch_machine(*which, &json!({"metadata": {"annotations": annotations}}));
             }
             // Without the controllers, the namespace would exist forever.
-            Action::DeleteNamespace if env.settings().collects_garbage => env.delete_namespace(),
+            Action::DeleteNamespace if env.settings().collects_garbage && self.replaced.is_empty() => {
+                env.delete_namespace()
+            }
             Action::DeleteSecret(cluster, suffix) => self.delete_with_backup("Secret", *cluster, suffix),
             Action::DeleteAllocations(cluster) => {
                 self.delete_with_backup("ConfigMap", *cluster, "allocations");
@@ -153,6 +155,7 @@ impl SimulationRun {
                 self.create_child_object(CLUSTERS[*cluster], *number);
             }
             Action::RunPods(cluster, number) => self.run_pods(CLUSTERS[*cluster], *number),
+            Action::Lifecycle(action) => self.execute_lifecycle(action),
             Action::KillOperator => {
                 if let Some(operator) = self.operators.first() {
                     operator.kill();
@@ -197,11 +200,8 @@ impl SimulationRun {
                 self.with_domain(*which, |host, domain| host.simulated.cut_power(domain));
             }
             Action::LoseMachine(which) => {
-                let machine = self.nth_machine(*which).and_then(|name| self.env.get("DevMachine", &name));
-                if let Some(machine) = machine.filter(|m| m["status"]["bootstrap"]["phase"] == "Succeeded") {
-                    self.env.note(&format!("    machine {}", machine["metadata"]["name"]));
-                    self.invariants.set_lost(uid(&machine));
-                    self.env.lose_machine(&machine);
+                if let Some(name) = self.nth_machine(*which) {
+                    self.lose_machine(&name);
                 }
             }
             Action::CrashMachine(which) => {
@@ -239,6 +239,16 @@ impl SimulationRun {
             }
             // Those whose condition above does not hold.
             Action::ResizeControlPlane(..) | Action::DeleteNamespace | Action::StartOperator => {}
+        }
+    }
+
+    /// Deletes the domain and the volumes of a node on its host.
+    pub(super) fn lose_machine(&self, name: &str) {
+        let machine = self.env.get("DevMachine", name);
+        if let Some(machine) = machine.filter(|m| m["status"]["bootstrap"]["phase"] == "Succeeded") {
+            self.env.note(&format!("    machine {name}"));
+            self.invariants.set_lost(uid(&machine));
+            self.env.lose_machine(&machine);
         }
     }
 
@@ -510,6 +520,7 @@ impl SimulationRun {
             sleep(at.saturating_duration_since(Instant::now()).max(Duration::from_millis(1))).await;
             self.run_due_recoveries(false);
             self.supervise();
+            self.recreate_deleted();
             self.invariants.check_ready_conditions();
         }
     }

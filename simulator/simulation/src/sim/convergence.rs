@@ -43,6 +43,7 @@ impl SimulationRun {
             }
         }
         self.check_user_objects()?;
+        self.delete_snapshots().await?;
         self.check_invariants()?;
         let found = normalized_state::collect(&self.env);
         let expected = self.reference_run().await?;
@@ -51,6 +52,25 @@ impl SimulationRun {
             return Err(format!("final state differs from the reference run:\n{difference}"));
         }
         self.delete_everything().await
+    }
+
+    /// The reference run has none.
+    async fn delete_snapshots(&mut self) -> Result<(), String> {
+        const KINDS: [&str; 2] = ["ClusterRestore", "ClusterSnapshot"];
+        for _ in 0..30 {
+            if KINDS.iter().all(|kind| self.env.list(kind).is_empty()) {
+                return Ok(());
+            }
+            for kind in KINDS {
+                self.env.list(kind).iter().for_each(|object| self.delete(kind, object));
+            }
+            self.invariants.check_user_changes();
+            self.advance_time(CHECK_INTERVAL).await;
+        }
+        Err(format!(
+            "snapshots or restores remain half an hour after their deletion:\n{}",
+            self.env.describe_conditions()
+        ))
     }
 
     fn check_invariants(&self) -> Result<(), String> {
@@ -80,6 +100,8 @@ impl SimulationRun {
             // The cluster may not exist.
             let _ = self.env.patch_spec("DevCluster", cluster, &spec);
         }
+        self.recreations.clear();
+        self.keep_clusters_running();
         self.invariants.check_user_changes();
         self.delete_foreign_resources();
     }
@@ -130,6 +152,7 @@ impl SimulationRun {
         let stays = |object: &Value| object["metadata"]["deletionTimestamp"].is_null();
         let up = ["HypervisorHost", "KubernetesRelease", "DevCluster", "DevMachine"];
         self.clusters_to_recreate.is_empty()
+            && self.have_snapshots_ended()
             && up
                 .into_iter()
                 .all(|kind| self.env.all_match(kind, |object| stays(object) && ready(object)))
@@ -143,7 +166,7 @@ impl SimulationRun {
                 .env
                 .all_match("ClusterUpgrade", |upgrade| reports_expected_problem(upgrade) || has_ended(upgrade))
             && self.env.all_match("DevCluster", |cluster| {
-                condition(cluster, "VersionDrift") == Some("False")
+                ["VersionDrift", "SettingsDrift"].iter().all(|type_| condition(cluster, type_) == Some("False"))
             })
     }
 
@@ -166,7 +189,9 @@ impl SimulationRun {
                 continue;
             };
             let mut restores = self.restores_of(object);
-            if restores.any(|restore| restore.taken <= *at && *at <= restore.restored) {
+            if restores.any(|restore| restore.taken <= *at && *at <= restore.restored)
+                || self.invariants.is_undone(cluster, *at)
+            {
                 continue;
             }
             let there = self.child_api(object).is_some_and(|api| {
@@ -202,7 +227,7 @@ impl SimulationRun {
         for kind in ["DevCluster", "NodePool"] {
             for object in self.env.list(kind) {
                 let new = json!({
-                    "kind": kind, "metadata": {"name": object["metadata"]["name"]}, "spec": object["spec"],
+                    "kind": kind, "metadata": {"name": object["metadata"]["name"]}, "spec": normalized_state::spec(&object),
                 });
                 other.create(new).map_err(|error| error.message)?;
             }

@@ -9,7 +9,9 @@ use crate::Rng;
 use crate::call::{Boundary, Call, CallOutcome, InjectedError};
 
 /// Kinds that the operator watches, by their plural names.
-pub(crate) const WATCHED_KINDS: [&str; 7] = [
+pub(crate) const WATCHED_KINDS: [&str; 9] = [
+    "clustersnapshots",
+    "clusterrestores",
     "devclusters",
     "nodepools",
     "devmachines",
@@ -20,7 +22,9 @@ pub(crate) const WATCHED_KINDS: [&str; 7] = [
 ];
 
 /// Kinds that the operator needs permissions for, by their plural names.
-const PERMITTED_KINDS: [&str; 10] = [
+const PERMITTED_KINDS: [&str; 12] = [
+    "clustersnapshots",
+    "clusterrestores",
     "devclusters",
     "nodepools",
     "devmachines",

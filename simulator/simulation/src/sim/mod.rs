@@ -6,12 +6,13 @@ mod fault_injector;
 mod fault_rules;
 mod invariants;
 mod latency;
+mod lifecycle;
 mod normalized_state;
 mod queries;
 mod schedule;
 mod user;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,6 +47,11 @@ pub(crate) struct SimulationRun {
     backups: BTreeMap<(String, String), Value>,
     /// Clusters that the user recreates after their deletion, with their specs.
     clusters_to_recreate: Vec<(String, Value)>,
+    recreations: Vec<lifecycle::Recreation>,
+    /// UIDs of objects that the user has replaced, which removes their finalizers.
+    replaced: BTreeSet<String>,
+    /// How many snapshots, restores and upgrades the user has named.
+    names: u32,
     /// When all faults were stopped, at the end of the run.
     faults_ended: Option<jiff::Timestamp>,
     rng: Rng,
@@ -112,6 +118,9 @@ async fn simulate(seed: u64, schedule: &Schedule, logs: &Logs) -> (Option<String
         user_objects: Vec::new(),
         backups: BTreeMap::new(),
         clusters_to_recreate: Vec::new(),
+        recreations: Vec::new(),
+        replaced: BTreeSet::new(),
+        names: 0,
         faults_ended: None,
         rng: rng.derive("restarts"),
     };

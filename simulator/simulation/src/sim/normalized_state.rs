@@ -114,14 +114,21 @@ fn user_object(kind: &str, object: &Value) -> String {
         meta["name"],
         conditions(object),
         meta["finalizers"],
-        object["spec"]
+        spec(object)
     )
+}
+
+/// Returns the spec without the snapshot from which the object was created.
+pub(crate) fn spec(object: &Value) -> Value {
+    let mut spec = object["spec"].clone();
+    spec.as_object_mut().map(|fields| fields.remove("source"));
+    spec
 }
 
 fn machine(object: &Value) -> String {
     let status = &object["status"];
     // An in-place upgrade changes these fields.
-    let mut spec = object["spec"].clone();
+    let mut spec = spec(object);
     if let Some(fields) = spec.as_object_mut() {
         fields.remove("version");
         fields.remove("releaseRef");
@@ -196,7 +203,10 @@ fn child(env: &Environment, cluster: &Value) -> Vec<String> {
             .map(|node| {
                 format!(
                     "child {name}: node {} unschedulable={} ready={} taints={}",
-                    group(path(node, &["metadata", "name"]).unwrap_or_default()),
+                    // The nodes of a clone have the names of the source's, which differ in the first letter.
+                    group(
+                        path(node, &["metadata", "name"]).and_then(|name| name.get(1..)).unwrap_or_default()
+                    ),
                     node["spec"]["unschedulable"],
                     node["status"]["conditions"][0]["status"],
                     node["spec"]["taints"]

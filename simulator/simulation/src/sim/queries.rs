@@ -37,6 +37,10 @@ pub(crate) fn path<'a>(object: &'a Value, words: &[&str]) -> Option<&'a str> {
     words.iter().try_fold(object, |value, word| value.get(word))?.as_str()
 }
 
+pub(crate) fn name(object: &Value) -> &str {
+    path(object, &["metadata", "name"]).unwrap_or_default()
+}
+
 pub(crate) fn uid(object: &Value) -> &str {
     path(object, &["metadata", "uid"]).unwrap_or_default()
 }

@@ -9,10 +9,13 @@ use seedbed_simulated_machines::Failure;
 
 use super::fault_rules::{CallMatcher, FaultRule};
 use super::latency::LatencyProfile;
+use super::lifecycle::{self, LifecycleAction};
 use crate::Rng;
 
 /// Names of the possible clusters.
-pub(crate) const CLUSTERS: [&str; 3] = ["a", "b", "c"];
+pub(crate) const CLUSTERS: [&str; 4] = ["a", "b", "c", "d"];
+/// The cluster that is only created from snapshots.
+pub(crate) const CLONE: usize = 3;
 /// Names of the possible node pools, and their clusters.
 pub(crate) const POOLS: [(&str, &str); 4] = [("a-w", "a"), ("b-w", "b"), ("c-w", "c"), ("a-x", "a")];
 
@@ -108,6 +111,7 @@ pub(crate) enum Action {
     RunPods(usize, u64),
     /// Creates a domain, network or volume that uses one of the operator's names.
     CreateForeignResource(u64, usize),
+    Lifecycle(LifecycleAction),
     KillOperator,
     StartOperator,
     StopOperator,
@@ -150,7 +154,12 @@ impl Schedule {
         let clusters = 1 + usize::try_from(rng.below(3)).unwrap_or_default();
         let hosts = 1 + usize::try_from(rng.below(2)).unwrap_or_default();
         let length = rng.duration_between(Duration::from_mins(1), Duration::from_mins(12));
-        let mut actions = Vec::new();
+        let mut snapshots = Rng::new(seed).derive("snapshots");
+        let has_snapshots = snapshots.with_probability(400_000);
+        // A snapshot, its restore and the way back take about ten minutes.
+        let length = if has_snapshots { length + Duration::from_mins(15) } else { length };
+        let mut actions =
+            if has_snapshots { lifecycle::draw(&mut snapshots, clusters, length) } else { Vec::new() };
         for index in 0..clusters {
             let at = rng.duration_between(Duration::ZERO, Duration::from_secs(20));
             actions.push(ScheduledAction { at, action: Action::CreateCluster(index, rng.next_u64()) });
@@ -182,7 +191,11 @@ impl Schedule {
         }
         actions.extend(scaled_control_planes(&mut Rng::new(seed).derive("control planes"), clusters, length));
         // Only the status shows that a machine without a disk once had one.
-        if !actions.iter().any(|scheduled| matches!(scheduled.action, Action::ClearAllStatuses(_))) {
+        if actions.iter().any(|scheduled| matches!(scheduled.action, Action::ClearAllStatuses(_))) {
+            actions.retain(|scheduled| {
+                !matches!(scheduled.action, Action::Lifecycle(LifecycleAction::LoseControlPlane(_, true)))
+            });
+        } else {
             actions.extend(replacements(&mut Rng::new(seed).derive("replacements"), clusters, length));
         }
         actions.extend(rehearsed_failures(&mut Rng::new(seed).derive("rehearsed failures"), length));

@@ -1,7 +1,7 @@
 //! The simulated user at the end of a run: does what the statuses of objects ask for, and nothing else.
 
 use jiff::{SignedDuration, Timestamp};
-use seedbed_hypervisor::Owner;
+use seedbed_hypervisor::{DISK_COPY_SUFFIX, Owner};
 use seedbed_simulated_apiserver::Preconditions;
 use serde_json::{Value, json};
 
@@ -37,7 +37,9 @@ impl SimulationRun {
                 host.simulated.remove_network(&network.name);
             }
             for volume in &contents.volumes {
-                let ours = volume.name.starts_with("seedbed-base-") || Self::has_machine_uid(&volume.name);
+                let ours = volume.name.starts_with("seedbed-base-")
+                    || volume.name.ends_with(DISK_COPY_SUFFIX)
+                    || Self::has_machine_uid(&volume.name);
                 let is_orphaned = orphaned.iter().any(|uid| volume.name.contains(uid));
                 if !ours || is_orphaned || self.invariants.is_retained(&volume.name) {
                     host.simulated.remove_volume(&volume.name);
@@ -62,6 +64,7 @@ impl SimulationRun {
                 stalled.any(|c| path(c, &["message"]).is_some_and(|message| message.contains(name)))
             };
             if owner(&secret, "DevCluster").is_none()
+                && !name.starts_with("snapshot-")
                 && self.env.get("DevCluster", cluster).as_ref().is_none_or(is_in_the_way)
             {
                 self.delete("Secret", &secret);
@@ -77,6 +80,7 @@ impl SimulationRun {
     /// Does what the messages of stalled objects ask for.
     pub(super) fn follow_status_messages(&mut self) {
         self.delete_foreign_resources();
+        self.follow_snapshot_messages();
         for machine in self.env.list("DevMachine") {
             if reason(&machine, "Stalled") == Some("BootstrapAttemptsExhausted") {
                 self.delete("DevMachine", &machine);
@@ -167,7 +171,9 @@ impl SimulationRun {
             let name = path(&cluster, &["metadata", "name"]).unwrap_or_default();
             let is_its =
                 |upgrade: &&Value| upgrade["spec"]["clusterRef"]["name"] == name && has_ended(upgrade);
-            if matches!(reason(&cluster, "VersionDrift"), Some("UpgradeFailed" | "UpgradeCancelled")) {
+            let is_held =
+                |type_| matches!(reason(&cluster, type_), Some("UpgradeFailed" | "UpgradeCancelled"));
+            if is_held("VersionDrift") || is_held("SettingsDrift") {
                 for upgrade in self.env.list("ClusterUpgrade").iter().filter(is_its) {
                     self.check_failed_upgrade(upgrade);
                     self.delete("ClusterUpgrade", upgrade);

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use seedbed_hypervisor::Inventory;
+use seedbed_planner::names;
 use seedbed_simulated_apiserver::{Change, Event, Store};
+use serde_json::Value;
 
 use super::identity::identity_violation;
 use super::replicas::{deletion_violation, surplus_worker};
@@ -63,9 +65,7 @@ pub fn check_event(
     if author.is_some()
         && let Some(before) = before
         && kind != "DevMachine"
-        && ["labels", "annotations", "ownerReferences"]
-            .iter()
-            .any(|field| before["metadata"][field] != object["metadata"][field])
+        && user_metadata(before) != user_metadata(object)
     {
         return Some(format!("operator changes the metadata of {kind} {name}, which a user created"));
     }
@@ -87,7 +87,18 @@ pub fn check_event(
             if let Some(problem) = identity_violation(before, object, hosts, state) {
                 return Some(format!("DevMachine {name}: {problem}"));
             }
-            deleted.then(|| deletion_violation(object, &Objects(store), now, state)).flatten()
+            let cluster = state.machines.get(id).filter(|_| deleted)?.clone();
+            let problem = deletion_violation(object, &Objects(store), now, state);
+            let is_replaced = state.data.restore_deletes(id, &cluster, problem.is_none(), now);
+            problem.filter(|_| !is_replaced)
+        }
+        ("DevCluster", Change::Modified)
+            if author.is_some() && deleted && object["spec"]["expireAfter"].is_null() =>
+        {
+            Some(format!("operator deletes DevCluster {name}, which has no expireAfter"))
+        }
+        ("ClusterSnapshot", _) if author.is_some() && deleted => {
+            Some(format!("operator deletes ClusterSnapshot {name}"))
         }
         ("DevMachine", Change::Deleted) => {
             let cluster = state.machines.get(id).cloned().unwrap_or_default();
@@ -110,4 +121,12 @@ pub fn check_event(
         }
         _ => None,
     }
+}
+
+/// Returns the metadata that belongs to the user. The operator records the end of a snapshot or restore in an annotation.
+fn user_metadata(object: &Value) -> [Value; 3] {
+    let metadata = &object["metadata"];
+    let mut annotations = metadata["annotations"].as_object().cloned().unwrap_or_default();
+    annotations.retain(|key, _| ![names::TAKEN_ANNOTATION, names::RESULT_ANNOTATION].contains(&key.as_str()));
+    [metadata["labels"].clone(), annotations.into(), metadata["ownerReferences"].clone()]
 }

@@ -7,7 +7,7 @@ use seedbed_simulated_apiserver::{Change, Event};
 
 use super::State;
 use crate::call::Call;
-use crate::sim::queries::{Objects, owner, path};
+use crate::sim::queries::{Objects, name, owner, path};
 
 pub(super) fn is_creation(call: &Call) -> bool {
     call.host_verb.is_some_and(|verb| match verb {
@@ -87,7 +87,9 @@ pub(super) fn ownerless_secret(
     now: Duration,
     state: &State,
 ) -> Option<String> {
-    let is_owned = owner(&event.object, "DevCluster").is_some();
+    // The finalizer of a snapshot deletes its Secret.
+    let is_owned =
+        owner(&event.object, "DevCluster").is_some() || name(&event.object).starts_with("snapshot-");
     let label = |object| path(object, &["metadata", "labels", "seedbed.dev/cluster-uid"]);
     let cluster = label(&event.object).or_else(|| event.before.as_ref().and_then(label));
     // A late call may follow an earlier deletion policy. The operator corrects that within an hour.
@@ -97,7 +99,7 @@ pub(super) fn ownerless_secret(
     if event.change == Change::Deleted || is_owned || is_retained {
         return None;
     }
-    let name = path(&event.object, &["metadata", "name"]).unwrap_or_default();
+    let name = name(&event.object);
     Some(format!(
         "leaves a Secret that nothing deletes: {name} has no DevCluster as its owner, and no cluster with deletionPolicy Retain left it behind"
     ))

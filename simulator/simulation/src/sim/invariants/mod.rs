@@ -2,6 +2,7 @@
 
 mod allocations;
 mod changes;
+mod data;
 mod drain;
 mod etcd;
 mod identity;
@@ -21,6 +22,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use seedbed_hypervisor::{Inventory, Verb};
+use seedbed_simulated_apiserver::Change;
 use serde_json::Value;
 use state::{GRACE_PERIOD, State};
 
@@ -153,6 +155,7 @@ impl InvariantChecker {
             Boundary::Host(host) if call.host_verb != Some(Verb::AgentCommand) => {
                 if let Some(host) = self.env.hosts().get(host) {
                     let contents = host.simulated.inventory_snapshot();
+                    self.lock().data.after_host_change(&contents);
                     let problem = identity::after_host_change(&contents, &mut self.lock());
                     if let Some(problem) = problem {
                         self.report_violation(&format!("{problem}: {call}"));
@@ -195,7 +198,7 @@ impl InvariantChecker {
     /// user.
     fn check_changes(&self, author: Option<&Call>) {
         let hosts = self.inventories();
-        let now = self.env.elapsed();
+        let (now, time) = (self.env.elapsed(), self.env.now());
         let problem = self.env.api().with(|store| {
             let mut state = self.lock();
             let from = state.revision;
@@ -207,6 +210,9 @@ impl InvariantChecker {
                     state.recorded_tokens.extend(write_ahead::job_tokens(&event.object));
                     state.reverted_domains.extend(write_ahead::reverted_domains(&event.object));
                 }
+                let exists = event.change != Change::Deleted;
+                state.data.remember(&event.object, event.kind.kind, exists, &Objects(store), (now, time));
+                state.remember_rest(&event.object, exists, now);
                 let problem = changes::check_event(event, author, store, &hosts, now, &mut state);
                 first = first.or(problem);
             }

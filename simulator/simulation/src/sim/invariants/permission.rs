@@ -2,8 +2,8 @@
 
 use seedbed_hypervisor::{Inventory, Owner, Verb};
 
-use super::InvariantChecker;
 use super::state::{GRACE_PERIOD, State, is_being_deleted};
+use super::{InvariantChecker, data};
 use crate::call::Call;
 use crate::sim::queries::{Objects, path};
 
@@ -46,6 +46,7 @@ impl InvariantChecker {
                 let found = objects.by_uid("DevCluster", cluster).zip(state.allocations.get(machine));
                 // The address of a machine that no longer exists may belong to a member by now.
                 if !call.is_late
+                    && !state.data.is_replaced(cluster, now)
                     && objects.by_uid("DevMachine", machine).is_some()
                     && found.is_some_and(|(cluster, allocation)| self.is_voter(objects, cluster, allocation))
                 {
@@ -54,12 +55,18 @@ impl InvariantChecker {
                 (!state.machines.contains_key(machine))
                     .then(|| "removes a domain that belongs to no machine".to_owned())
             }
+            Verb::DeleteVolume if data::is_copy(&call.object) => state.data.copy_deletion(&call.object),
             Verb::DeleteVolume => {
                 let of = state.machines.keys().find(|uid| call.object.contains(uid.as_str()));
                 match of {
                     None => Some("deletes a volume that belongs to no machine".to_owned()),
                     Some(uid) if stays("DevMachine", uid) => {
                         Some("deletes a volume of a machine that is not being deleted".to_owned())
+                    }
+                    Some(uid)
+                        if state.machines.get(uid).is_some_and(|cluster| stays("DevCluster", cluster)) =>
+                    {
+                        state.data.disk_deletion(&call.object, uid, contents)
                     }
                     Some(_) => None,
                 }

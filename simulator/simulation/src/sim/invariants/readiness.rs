@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use seedbed_planner::names;
 use seedbed_simulated_apiserver::is_ready;
+use serde_json::Value;
 
 use super::InvariantChecker;
+use super::state::is_being_deleted;
 use crate::sim::queries::{Objects, path, running_domain, uid};
 
 /// Interval between checks of the condition `Ready`.
@@ -54,8 +57,14 @@ impl InvariantChecker {
                 .all("DevCluster")
                 .filter(|object| is_ready(object) && crate::sim::child_api(&self.env, object).is_none())
                 .map(|object| (object, "its API server does not answer"));
+            // Without a garbage collector, an object that was deleted in the foreground stays, and is no longer the operator's.
+            let is_managed = |object: &Value| {
+                !is_being_deleted(object)
+                    || object["metadata"]["finalizers"].to_string().contains(names::FINALIZER)
+            };
             machines
                 .chain(clusters)
+                .filter(|(object, _)| is_managed(object))
                 .map(|(object, why)| {
                     let name = path(object, &["metadata", "name"]).unwrap_or_default();
                     (uid(object).to_owned(), format!("{name} is Ready, but {why}"))

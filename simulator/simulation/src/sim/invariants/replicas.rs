@@ -58,7 +58,8 @@ pub fn deletion_violation(
 
 /// Returns the violation if a new worker exceeds the pool's replicas and surge.
 pub(crate) fn surplus_worker(change: Change, machine: &Value, objects: &Objects<'_>) -> Option<String> {
-    if change != Change::Added {
+    // A snapshot brings the workers that it has.
+    if change != Change::Added || !machine["spec"]["source"].is_null() {
         return None;
     }
     let pool = objects.by_uid("NodePool", &owner(machine, "NodePool")?)?;

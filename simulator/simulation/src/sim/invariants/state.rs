@@ -6,8 +6,9 @@ use std::time::Duration;
 use seedbed_simulated_apiserver::is_ready;
 use serde_json::Value;
 
+use super::data::Data;
 use super::secrets::Secrets;
-use crate::sim::queries::{Objects, owner, path, uid};
+use crate::sim::queries::{Objects, name, owner, path, uid};
 
 /// How long after a change by a user or a late call the operator may act on the state that it read before.
 pub const GRACE_PERIOD: Duration = Duration::from_secs(150);
@@ -34,6 +35,9 @@ pub struct State {
     /// When a late call last created something with this name on a host.
     pub created_late: BTreeMap<String, Duration>,
     pub secrets: Secrets,
+    pub data: Data,
+    /// By the UID of a cluster that hibernates, or of a restore that has started: the cluster's name, and when that has ended.
+    pub rests: BTreeMap<String, (String, Option<Duration>)>,
     /// Tokens of the jobs that were checked.
     pub jobs: BTreeSet<String>,
     /// The identity of machines that have a domain, by UID: MAC address, name of the domain, provider ID.
@@ -70,9 +74,27 @@ impl State {
     /// outage or did so recently.
     pub fn may_be_down(&self, machine: &Value, now: Duration) -> bool {
         let ended = self.ended_outages.get(uid(machine));
+        let rests = |(cluster, ended): &(String, Option<Duration>)| {
+            machine["spec"]["clusterRef"]["name"] == *cluster
+                && ended.is_none_or(|at| now.saturating_sub(at) < GRACE_PERIOD)
+        };
         self.is_given_up(machine)
+            || self.rests.values().any(rests)
             || has_outage(machine)
             || ended.is_some_and(|at| now.saturating_sub(*at) < GRACE_PERIOD)
+    }
+
+    /// Remembers whether the object keeps the machines of a cluster off.
+    pub fn remember_rest(&mut self, object: &Value, exists: bool, now: Duration) {
+        let (spec, status) = (&object["spec"], &object["status"]);
+        let is_stopping = status["hibernation"]["stage"].as_str().is_some_and(|stage| stage != "Waking");
+        let is_restoring = ["Stopping", "Replacing"].iter().any(|stage| status["stage"] == *stage);
+        if exists && (is_stopping || is_restoring) {
+            let cluster = path(spec, &["clusterRef", "name"]).unwrap_or(name(object));
+            self.rests.insert(uid(object).to_owned(), (cluster.to_owned(), None));
+        } else if let Some((_, ended)) = self.rests.get_mut(uid(object)) {
+            ended.get_or_insert(now);
+        }
     }
 
     /// Returns true if the machine is lost or fenced.
