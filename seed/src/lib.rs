@@ -45,10 +45,11 @@ pub use crate::{
         kubectl::{Kubectl, Manifest},
         machines::{MachineChoice, MachineType},
         slots::address_ranges,
+        unit::OPERATOR_UNIT,
     },
     lifecycle::{
         down::DownOptions,
-        up::{LocalCluster, OPERATOR_UNIT, UpOptions},
+        up::{LocalCluster, UpOptions},
     },
     network::dns,
     progress::{NoProgress, Outcome, ProgressReporter},

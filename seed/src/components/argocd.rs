@@ -104,6 +104,19 @@ impl Ports {
     }
 }
 
+/// Returns a port on which the unit listens, if it is one of Argo CD's.
+pub(crate) fn port_of(unit: &str, settings: &Settings) -> Option<u16> {
+    let ports = Ports::of(settings);
+    match unit {
+        REDIS => Some(ports.redis),
+        REPO_SERVER => Some(ports.repo_server_metrics),
+        CONTROLLER => Some(ports.controller_metrics),
+        SET_CONTROLLER => Some(ports.webhook),
+        SERVER => Some(ports.server_metrics),
+        _ => None,
+    }
+}
+
 /// The application controller listens on all addresses, and has no flag for that.
 pub(crate) fn close_metrics_port(instance: &Instance, settings: &Settings) -> Result<()> {
     loopback_only::close(instance, settings, Ports::of(settings).controller_metrics)

@@ -47,6 +47,15 @@ pub(crate) fn units(instance: &Instance, settings: &Settings, bin_dir: &Path) ->
     ])
 }
 
+/// Returns the port on which the unit listens, if it is one of these.
+pub(crate) fn port_of(unit: &str, settings: &Settings) -> Option<u16> {
+    match unit {
+        "etcd" => Some(settings.etcd_port()),
+        "kube-apiserver" => Some(settings.api_port()),
+        _ => None,
+    }
+}
+
 fn etcd(instance: &Instance, settings: &Settings, bin_dir: &Path) -> Result<Unit> {
     let client = format!("https://127.0.0.1:{}", settings.etcd_port());
     let peer = format!("https://127.0.0.1:{}", settings.etcd_peer_port());

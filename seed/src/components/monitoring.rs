@@ -178,6 +178,15 @@ fn read(path: &Path) -> Result<String> {
     fs::read_to_string(path).map_err(Error::file("read", path))
 }
 
+/// Returns the port on which the unit listens, if it is one of these.
+pub(crate) fn port_of(unit: &str, settings: &Settings) -> Option<u16> {
+    match unit {
+        PROMETHEUS => Some(settings.prometheus_port()),
+        GRAFANA => Some(settings.grafana_port()),
+        _ => None,
+    }
+}
+
 pub(crate) fn wait_until_ready(instance: &Instance, settings: &Settings) -> Result<()> {
     user_service::wait_until_ready(instance, PROMETHEUS, settings.prometheus_port(), "/-/ready")?;
     if instance.has_grafana() {

@@ -59,6 +59,15 @@ impl Settings {
     }
 }
 
+/// Returns the address on which the unit listens, if it is the registry or its gateway.
+pub(crate) fn address_of(unit: &str, settings: &Settings) -> Option<SocketAddr> {
+    match unit {
+        UNIT => Some(settings.registry_listener()),
+        GATEWAY_UNIT => Some(settings.registry_gateway()),
+        _ => None,
+    }
+}
+
 /// Returns the units of the registry and of its gateway.
 pub(crate) fn units(instance: &Instance, settings: &Settings) -> Result<[Unit; 2]> {
     let data = instance.path("registry");

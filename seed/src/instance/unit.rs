@@ -10,6 +10,9 @@ use crate::{
     system::{files, host::SEARCH_PATH},
 };
 
+/// The name of the operator's unit, pid file and log.
+pub const OPERATOR_UNIT: &str = "operator";
+
 /// The configuration of a supervised process. The supervisor restarts the process if any field changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unit {
@@ -85,6 +88,21 @@ impl Unit {
         fs::rename(&path, &hidden).map_err(Error::file("rename", &path))?;
         let result = work();
         fs::rename(&hidden, &path).map_err(Error::file("rename", &hidden)).and(result)
+    }
+
+    /// Gives the files their names back that [`Unit::while_hidden`] has left in a process that was killed.
+    pub(crate) fn unhide_all(instance: &Instance) -> Result<()> {
+        let files = fs::read_dir(dir(instance)).into_iter().flatten().flatten().map(|entry| entry.path());
+        for hidden in files.filter(|path| path.extension().is_some_and(|extension| extension == "hidden")) {
+            let path = hidden.with_extension("json");
+            // `up` has written a newer one.
+            if path.exists() {
+                files::remove(&hidden)?;
+            } else {
+                fs::rename(&hidden, &path).map_err(Error::file("rename", &hidden))?;
+            }
+        }
+        Ok(())
     }
 
     /// Removes a unit file. Returns true if it existed.

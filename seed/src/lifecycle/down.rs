@@ -214,7 +214,7 @@ fn delete_clusters(
                     .to_owned(),
                 timeout,
                 found: state,
-                log: instance.log(crate::lifecycle::up::OPERATOR_UNIT),
+                log: instance.log(crate::instance::unit::OPERATOR_UNIT),
             });
         }
         if state != reported {

@@ -3,8 +3,7 @@
 use crate::{
     components::{libvirt_cleanup, pool_image, shutdown},
     error::{Error, Result},
-    instance::{Instance, LibvirtMode, Settings, namespace::Namespaces},
-    lifecycle::up::OPERATOR_UNIT,
+    instance::{Instance, LibvirtMode, Settings, namespace::Namespaces, unit::OPERATOR_UNIT},
     network::inbound,
     progress::{Outcome, ProgressReporter},
     supervisor::SupervisorHandle,

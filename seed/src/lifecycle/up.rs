@@ -19,7 +19,7 @@ use crate::{
         machines::{self, MachineType},
         namespace::Namespaces,
         programs, releases,
-        unit::{Unit, revision_of},
+        unit::{OPERATOR_UNIT, Unit, revision_of},
     },
     network::{dns, firewall, hosts_file, inbound, outbound, publishers},
     progress::{Outcome, ProgressReporter},
@@ -467,6 +467,3 @@ impl UpRun<'_> {
         Ok(changed)
     }
 }
-
-/// The name of the operator's unit, pid file and log.
-pub const OPERATOR_UNIT: &str = "operator";

@@ -1,6 +1,6 @@
 //! The supervisor, a background process that keeps an instance's processes running.
 //!
-//! It starts a process for each of the instance's unit files, and restarts processes that exit or hang. On SIGHUP, it
+//! It starts a process for each of the instance's unit files, and restarts processes that exit or fail their probe. On SIGHUP, it
 //! reads the unit files again. On SIGTERM, it stops all processes in order. If it is killed, its processes
 //! die with it, except for virtual machines. The supervisor also connects the machine to the instance's
 //! network namespace.
@@ -10,6 +10,7 @@ mod control;
 mod port_forward;
 mod probe;
 mod process;
+mod questions;
 
 use std::{fs::File, thread, time::Duration};
 
@@ -47,6 +48,7 @@ pub fn supervise(instance: &Instance) -> Result<()> {
     connect_machine(instance, &settings)?;
     process.write(&instance.pid_file(NAME))?;
     log_line(&format!("supervising the instance {instance} as process {}", process.pid));
+    Unit::unhide_all(instance)?;
     keep_pool_adapted(instance.clone());
     run(instance, signals);
     crate::system::files::remove(&instance.pid_file(NAME))?;

@@ -102,7 +102,7 @@ fn forward(address: SocketAddr, target: SocketAddr, namespace: Option<&Path>) ->
 
 /// Connects to the target in the network namespace. The current thread stays in the namespace, so it must serve only this
 /// connection.
-fn connect(target: SocketAddr, namespace: Option<&Path>) -> io::Result<TcpStream> {
+pub(super) fn connect(target: SocketAddr, namespace: Option<&Path>) -> io::Result<TcpStream> {
     if let Some(path) = namespace {
         setns(File::open(path)?, CloneFlags::CLONE_NEWNET)?;
     }

@@ -11,10 +11,10 @@ use std::{
     time::Duration,
 };
 
+use super::questions::{self, Question};
 use crate::{
-    components::libvirt,
     instance::{Instance, unit::Unit},
-    system::{command, files, log::log_line},
+    system::{files, log::log_line},
 };
 
 /// A busy computer can delay a few answers, and a restart interrupts whatever the process is doing.
@@ -27,9 +27,6 @@ const MEMORY: Duration = Duration::from_hours(24);
 const SILENT: &str = "does not answer; the supervisor restarts it within about a minute";
 const RESTARTED: &str = "stopped answering, and was restarted";
 
-/// Returns false if the process does not answer in time. An error is an answer.
-pub(super) type Question = Box<dyn Fn() -> bool + Send>;
-
 /// A thread that asks a process until this is dropped.
 pub(super) struct Probe {
     has_failed: Arc<AtomicBool>,
@@ -39,14 +36,8 @@ pub(super) struct Probe {
 impl Probe {
     /// Returns none for a unit that cannot be asked.
     pub(super) fn of(instance: &Instance, unit: &Unit) -> Option<Self> {
-        let uri = libvirt::uri_of_daemon(&unit.name)?;
-        let (settings, asked) = (instance.settings().ok()??, instance.clone());
-        let question = move || {
-            let mut virsh = asked.command(&settings, "timeout");
-            command::within(TIMEOUT, &mut virsh).args(["virsh", "--connect", uri, "uri"]);
-            !command::run("probe libvirt", &mut virsh).is_err_and(|error| command::is_timeout(&error))
-        };
-        Some(Self::start(instance, &unit.name, INTERVAL, Box::new(question)))
+        let question = questions::of(instance, &instance.settings().ok()??, unit, TIMEOUT)?;
+        Some(Self::start(instance, &unit.name, INTERVAL, question))
     }
 
     pub(super) fn start(instance: &Instance, name: &str, interval: Duration, answers: Question) -> Self {

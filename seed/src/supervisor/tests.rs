@@ -140,3 +140,18 @@ fn process_ends_with_its_runner() {
     wait_for("the process ends with the thread", || (!process.is_running()).then_some(()));
     child.wait().unwrap();
 }
+
+#[test]
+fn unit_that_a_killed_stop_has_hidden_comes_back() {
+    let root = temp_dir("hidden");
+    let instance = instance(&root);
+    let [hidden, newer] = [shell("a", "hidden"), shell("b", "newer")];
+    for unit in [&hidden, &shell("b", "older")] {
+        unit.write(&instance).unwrap();
+        let file = instance.path("units").join(&unit.name);
+        fs::rename(file.with_extension("json"), file.with_extension("hidden")).unwrap();
+    }
+    newer.write(&instance).unwrap();
+    Unit::unhide_all(&instance).unwrap();
+    assert_eq!(Unit::read_all(&instance).unwrap(), [hidden, newer]);
+}
