@@ -15,6 +15,7 @@ pub(crate) mod monitoring;
 pub(crate) mod pool_image;
 pub(crate) mod registry;
 pub(crate) mod registry_cache;
+pub(crate) mod reserve;
 pub(crate) mod shutdown;
 pub(crate) mod simulator;
 pub(crate) mod user_service;

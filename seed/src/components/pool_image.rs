@@ -17,7 +17,6 @@ use std::{
 use nix::{
     errno::Errno,
     fcntl::{FallocateFlags, fallocate},
-    sys::statvfs::statvfs,
 };
 
 use crate::{
@@ -57,7 +56,7 @@ pub(crate) fn create(instance: &Instance, settings: &Settings) -> Result<Option<
         return Ok(Some("mkfs.xfs of the package xfsprogs is not installed".to_owned()));
     };
     let unfinished = instance.path("pool.xfs.new");
-    let (size, _) = space(&instance.dir())?;
+    let (size, _) = files::space(&instance.dir())?;
     files::remove(&unfinished)?;
     files::write(&unfinished, b"", files::SECRET)?;
     let sized =
@@ -137,8 +136,8 @@ impl Adapter {
         let usage = Usage {
             placeholder: file.metadata().map_err(Error::file("inspect", &path))?.len(),
             image: image.metadata().map_err(Error::file("inspect", &image))?.blocks() * 512,
-            free_inside: space(&path)?.1,
-            free_outside: space(&instance.dir())?.1,
+            free_inside: files::space(&path)?.1,
+            free_outside: files::space(&instance.dir())?.1,
         };
         let resized = match self.placeholder_size(usage) {
             None => Ok(()),
@@ -225,12 +224,6 @@ fn release(instance: &Instance) -> Result<()> {
         thread::sleep(Duration::from_millis(100));
     }
     Ok(())
-}
-
-/// Returns the size and the free space of the file system that has this path, in bytes.
-fn space(path: &std::path::Path) -> Result<(u64, u64)> {
-    let found = statvfs(path).map_err(|error| Error::file("inspect", path)(error.into()))?;
-    Ok((found.blocks() * found.fragment_size(), found.blocks_available() * found.fragment_size()))
 }
 
 #[cfg(test)]

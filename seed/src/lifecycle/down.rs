@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 use crate::{
-    components::{argocd, boot, control_plane::READY_TIMEOUT, libvirt_cleanup, registry},
+    components::{argocd, boot, control_plane::READY_TIMEOUT, libvirt_cleanup, registry, reserve},
     error::{Error, Result},
     instance::{
         Instance, LibvirtMode, Settings,
@@ -56,6 +56,7 @@ impl Instance {
         // Without settings there is nothing to stop: `up` was interrupted before it started anything.
         if let Some(settings) = self.settings()? {
             self.check_called_from_outside()?;
+            reserve::release(self)?;
             self.tear_down(&settings, options, progress)?;
             isolation::forget(self, &settings)?;
         }

@@ -25,7 +25,7 @@ pub(crate) use self::{
     probe::problems,
 };
 use crate::{
-    components::pool_image,
+    components::{pool_image, reserve},
     error::{Error, Result},
     instance::{Instance, LibvirtMode, Settings, namespace::Namespaces, unit::Unit},
     network::{inbound, isolation},
@@ -49,6 +49,9 @@ pub fn supervise(instance: &Instance) -> Result<()> {
     process.write(&instance.pid_file(NAME))?;
     log_line(&format!("supervising the instance {instance} as process {}", process.pid));
     Unit::unhide_all(instance)?;
+    if let Err(error) = reserve::keep(instance) {
+        log_line(&format!("cannot reserve disk space for the removal of the instance: {error}"));
+    }
     keep_pool_adapted(instance.clone());
     run(instance, signals);
     crate::system::files::remove(&instance.pid_file(NAME))?;

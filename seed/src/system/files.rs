@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-use nix::unistd::geteuid;
+use nix::{sys::statvfs::statvfs, unistd::geteuid};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -146,6 +146,12 @@ fn invalid_json(path: &Path, error: &serde_json::Error) -> Error {
         error.to_string(),
         "the JSON that an earlier run wrote; remove the file if it is damaged",
     )
+}
+
+/// Returns the size and the free space of the file system that has this path, in bytes.
+pub(crate) fn space(path: &Path) -> Result<(u64, u64)> {
+    let found = statvfs(path).map_err(|error| Error::file("inspect", path)(error.into()))?;
+    Ok((found.blocks() * found.fragment_size(), found.blocks_available() * found.fragment_size()))
 }
 
 #[cfg(test)]
