@@ -63,7 +63,12 @@ pub async fn reconcile(
     if next != HibernationStage::Waking {
         ctx.waking.lock().remove(&metadata::uid(cluster));
     }
-    let status = status::build_hibernation(cluster, next, &summary, now);
+    let mut status = status::build_hibernation(cluster, next, &summary, now);
+    // The usual reconcile would rebuild a lost status only after the cluster has woken.
+    if !status.initialized {
+        let stored = ctx.cluster_state.allocations(cluster).await?;
+        status.initialized = stored.is_some_and(|stored| stored.allocations.initialized);
+    }
     ctx.statuses.write(api, cluster, status).await?;
     if next == HibernationStage::Hibernated && stage != Some(next) {
         // The watches may still have the nodes as they were before the shutdown.

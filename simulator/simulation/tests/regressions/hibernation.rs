@@ -40,6 +40,18 @@ async fn hibernate(env: &Environment) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn hibernated_cluster_that_loses_its_status_stays_initialized() {
+    let env = environment();
+    let _operator = env.start_operator();
+    create_cluster(&env, 0);
+    until_reason(&env, "demo", "AsExpected").await;
+    hibernate(&env).await;
+    env.clear_status("DevCluster", "demo").unwrap();
+    until_reason(&env, "demo", "Hibernated").await;
+    assert_eq!(env.get("DevCluster", "demo").unwrap()["status"]["initialized"], true);
+}
+
+#[tokio::test(start_paused = true)]
 async fn cluster_wakes_with_its_machines_and_is_never_unhealthy() {
     let env = environment();
     let _operator = env.start_operator();
