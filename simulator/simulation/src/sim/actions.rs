@@ -145,7 +145,7 @@ impl SimulationRun {
             }
             // Without the controllers, the namespace would exist forever.
             Action::DeleteNamespace if env.settings().collects_garbage && self.replaced.is_empty() => {
-                env.delete_namespace()
+                env.delete_namespace();
             }
             Action::DeleteSecret(cluster, suffix) => self.delete_with_backup("Secret", *cluster, suffix),
             Action::DeleteAllocations(cluster) => {

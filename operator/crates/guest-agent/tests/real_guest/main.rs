@@ -256,7 +256,7 @@ impl Check {
         let volume = format!("{}.cidata", domain.name);
         let not_fat = Arc::new(LocalFile(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml").into()));
         host.upload_volume(&volume, VolumeFormat::Raw, not_fat, None, LIMIT).await.unwrap();
-        domain.spec_hash = "2".to_owned();
+        domain.spec_hash.push('2');
         domain.disks.push(DiskSpec {
             volume: volume.clone(),
             format: VolumeFormat::Raw,

@@ -59,7 +59,7 @@ impl Data {
                 self.deleted_snapshots.insert(names::snapshot_volume_prefix(&id));
             }
             "ClusterSnapshot" if condition(object, "Ready") == Some("True") => {
-                self.complete_snapshots.extend([id])
+                self.complete_snapshots.insert(id);
             }
             "ClusterRestore" if exists && object["status"]["stage"] == "Replacing" => {
                 let source = objects

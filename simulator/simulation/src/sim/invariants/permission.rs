@@ -55,22 +55,7 @@ impl InvariantChecker {
                 (!state.machines.contains_key(machine))
                     .then(|| "removes a domain that belongs to no machine".to_owned())
             }
-            Verb::DeleteVolume if data::is_copy(&call.object) => state.data.copy_deletion(&call.object),
-            Verb::DeleteVolume => {
-                let of = state.machines.keys().find(|uid| call.object.contains(uid.as_str()));
-                match of {
-                    None => Some("deletes a volume that belongs to no machine".to_owned()),
-                    Some(uid) if stays("DevMachine", uid) => {
-                        Some("deletes a volume of a machine that is not being deleted".to_owned())
-                    }
-                    Some(uid)
-                        if state.machines.get(uid).is_some_and(|cluster| stays("DevCluster", cluster)) =>
-                    {
-                        state.data.disk_deletion(&call.object, uid, contents)
-                    }
-                    Some(_) => None,
-                }
-            }
+            Verb::DeleteVolume => volume_deletion(&call.object, contents, state, stays),
             Verb::DeleteNetwork => {
                 if stays("DevCluster", cluster) {
                     return Some("deletes the network of a cluster that is not being deleted".to_owned());
@@ -122,5 +107,27 @@ impl InvariantChecker {
             | Verb::FreeSpace
             | Verb::Volume => None,
         }
+    }
+}
+
+/// `stays` says whether the object with this kind and UID exists and is not being deleted.
+fn volume_deletion(
+    volume: &str,
+    contents: &Inventory,
+    state: &mut State,
+    stays: impl Fn(&str, &str) -> bool,
+) -> Option<String> {
+    if data::is_copy(volume) {
+        return state.data.copy_deletion(volume);
+    }
+    match state.machines.iter().find(|(uid, _)| volume.contains(uid.as_str())) {
+        None => Some("deletes a volume that belongs to no machine".to_owned()),
+        Some((uid, _)) if stays("DevMachine", uid) => {
+            Some("deletes a volume of a machine that is not being deleted".to_owned())
+        }
+        Some((uid, cluster)) if stays("DevCluster", cluster) => {
+            state.data.disk_deletion(volume, uid, contents)
+        }
+        Some(_) => None,
     }
 }

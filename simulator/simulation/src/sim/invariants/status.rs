@@ -22,7 +22,9 @@ pub fn status_violation(
     // Without status and allocations, nobody can know that the cluster was initialized.
     let is_known = now >= state.allocations_hidden_until;
     let was_initialized = is_known && state.initialized.contains(uid(object)) && !is_being_deleted(object);
-    if was_initialized && !object["status"].is_null() && !is_initialized(object) {
+    // The hibernation and the expiry can be written before the rest of a lost status.
+    let has_conditions = object["status"]["conditions"].as_array().is_some_and(|all| !all.is_empty());
+    if was_initialized && has_conditions && !is_initialized(object) {
         return Some("cluster is no longer initialized".to_owned());
     }
     let status_regression = before.and_then(|before| status_regression(event.kind.kind, before, object));
@@ -67,7 +69,8 @@ pub(crate) fn status_regression(kind: &str, before: &Value, after: &Value) -> Op
             }
             let rollback = &after["status"]["rollback"];
             let starts = !rollback.is_null() && before["status"]["rollback"].is_null();
-            if !starts || !committed_upgrades(before) {
+            // An upgrade that gives way to a restore undoes nothing.
+            if !starts || !committed_upgrades(before) || rollback["cause"] == "ClusterRestored" {
                 return None;
             }
             if rollback["cause"] != "FailedAfterCommit" {

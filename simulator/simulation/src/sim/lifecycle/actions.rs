@@ -86,15 +86,13 @@ impl SimulationRun {
     pub(crate) fn recreate_deleted(&mut self) {
         let (env, before) = (&self.env, self.recreations.len());
         self.recreations.retain(|Recreation(file)| {
-            match env.get(file["kind"].as_str().unwrap_or_default(), name(file)) {
-                Some(old) => !old["metadata"]["deletionTimestamp"].is_null(),
-                None => {
-                    env.note(&format!("--- the user recreates {} {}", file["kind"], name(file)));
-                    // The namespace may be being deleted.
-                    let _ = env.create(file.clone());
-                    false
-                }
+            if let Some(old) = env.get(file["kind"].as_str().unwrap_or_default(), name(file)) {
+                return !old["metadata"]["deletionTimestamp"].is_null();
             }
+            env.note(&format!("--- the user recreates {} {}", file["kind"], name(file)));
+            // The namespace may be being deleted.
+            let _ = env.create(file.clone());
+            false
         });
         if self.recreations.len() < before {
             self.invariants.check_user_changes();

@@ -66,20 +66,22 @@ pub(crate) fn draw(rng: &mut Rng, clusters: usize, length: Duration) -> Vec<Sche
 
 fn story(rng: &mut Rng, clusters: usize) -> Vec<LifecycleAction> {
     use LifecycleAction as A;
-    let cluster = usize::try_from(rng.below(clusters as u64)).unwrap_or_default();
+    // The first cluster has the most pools.
+    let cluster =
+        usize::try_from(rng.below(clusters as u64).min(rng.below(clusters as u64))).unwrap_or_default();
     let (take, restore) = (A::TakeSnapshot(cluster), A::Restore(cluster, rng.next_u64(), false));
-    match rng.below(6) {
+    match rng.below(8) {
         0 | 1 => {
             let replace = |which| A::Replace("ClusterRestore", which);
             vec![take, restore, A::Undo(cluster), replace(0), replace(rng.next_u64())]
         }
-        2 => vec![take, A::LoseControlPlane(cluster, rng.with_probability(500_000)), restore],
-        3 => vec![
+        2..=4 => vec![take, A::LoseControlPlane(cluster, rng.with_probability(500_000)), restore],
+        5 => vec![
             take,
             A::Clone(cluster, rng.next_u64()),
             A::Delete("ClusterSnapshot", rng.next_u64(), propagation(rng)),
         ],
-        4 => vec![A::SetHibernated(cluster, true), take, A::SetHibernated(cluster, false), restore],
+        6 => vec![A::SetHibernated(cluster, true), take, A::SetHibernated(cluster, false), restore],
         _ => vec![A::SetKeepSnapshot(cluster), A::SetFeatureGate(cluster, true), restore],
     }
 }
