@@ -1,5 +1,7 @@
 //! Performs the actions of a schedule.
 
+mod lifecycle;
+
 use std::time::Duration;
 
 use jiff::SignedDuration;

@@ -6,7 +6,6 @@ mod fault_injector;
 mod fault_rules;
 mod invariants;
 mod latency;
-mod lifecycle;
 mod normalized_state;
 mod queries;
 mod schedule;
@@ -47,7 +46,8 @@ pub(crate) struct SimulationRun {
     backups: BTreeMap<(String, String), Value>,
     /// Clusters that the user recreates after their deletion, with their specs.
     clusters_to_recreate: Vec<(String, Value)>,
-    recreations: Vec<lifecycle::Recreation>,
+    /// Objects that the user creates again as soon as they are gone.
+    recreations: Vec<Value>,
     /// UIDs of objects that the user has replaced, which removes their finalizers.
     replaced: BTreeSet<String>,
     /// How many snapshots, restores and upgrades the user has named.

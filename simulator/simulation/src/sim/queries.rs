@@ -45,6 +45,10 @@ pub(crate) fn uid(object: &Value) -> &str {
     path(object, &["metadata", "uid"]).unwrap_or_default()
 }
 
+pub(crate) fn is_being_deleted(object: &Value) -> bool {
+    path(object, &["metadata", "deletionTimestamp"]).is_some()
+}
+
 /// Returns the UID of the owner with the given kind.
 pub(crate) fn owner(object: &Value, kind: &str) -> Option<String> {
     let references = object["metadata"]["ownerReferences"].as_array()?;

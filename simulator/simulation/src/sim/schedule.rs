@@ -1,15 +1,17 @@
 //! Random schedules of actions and faults. The whole schedule is drawn before the run, so that shrinking can remove any
 //! part of it.
 
+mod lifecycle;
+
 use std::fmt;
 use std::time::Duration;
 
+pub(crate) use lifecycle::LifecycleAction;
 use seedbed_simulated_apiserver::Propagation;
 use seedbed_simulated_machines::Failure;
 
 use super::fault_rules::{CallMatcher, FaultRule};
 use super::latency::LatencyProfile;
-use super::lifecycle::{self, LifecycleAction};
 use crate::Rng;
 
 /// Names of the possible clusters.

@@ -1,5 +1,7 @@
 //! The simulated user at the end of a run: does what the statuses of objects ask for, and nothing else.
 
+mod snapshots;
+
 use jiff::{SignedDuration, Timestamp};
 use seedbed_hypervisor::{DISK_COPY_SUFFIX, Owner};
 use seedbed_simulated_apiserver::Preconditions;

@@ -9,11 +9,11 @@ use serde_json::Value;
 
 use super::identity::identity_violation;
 use super::replicas::{deletion_violation, surplus_worker};
-use super::state::{GRACE_PERIOD, State, is_being_deleted, is_initialized};
+use super::state::{State, is_initialized};
 use super::status::status_violation;
-use super::{allocations, leftovers};
+use super::{GRACE_PERIOD, allocations, leftovers};
 use crate::call::Call;
-use crate::sim::queries::{Objects, owner, path, uid};
+use crate::sim::queries::{Objects, is_being_deleted, owner, path, uid};
 
 pub fn check_event(
     event: &Event,

@@ -11,10 +11,9 @@ use seedbed_hypervisor::{Inventory, PowerState};
 use seedbed_planner::names;
 use serde_json::Value;
 
-use super::InvariantChecker;
-use super::state::{GRACE_PERIOD, is_being_deleted};
+use super::{GRACE_PERIOD, InvariantChecker};
 use crate::environment::condition;
-use crate::sim::queries::{Objects, name, path, uid};
+use crate::sim::queries::{Objects, is_being_deleted, name, path, uid};
 
 /// A restore that has begun to delete machines.
 struct Replacement {

@@ -5,9 +5,8 @@ use std::net::Ipv4Addr;
 use serde_json::Value;
 
 use super::InvariantChecker;
-use super::state::is_being_deleted;
 use crate::sim::api_address;
-use crate::sim::queries::{Objects, path, uid};
+use crate::sim::queries::{Objects, is_being_deleted, path, uid};
 
 impl InvariantChecker {
     /// Records that a fault deleted the disk of a machine.

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedbed_hypervisor::{Inventory, Owner};
 use serde_json::Value;
 
-use super::state::{State, is_being_deleted};
-use crate::sim::queries::uid;
+use super::state::State;
+use crate::sim::queries::{is_being_deleted, uid};
 
 /// Checks that the identity of a machine never changes while it has a domain. Before that, it may get another one if a user
 /// deletes the cluster's allocations. If a user deletes both the allocations and the status, the identity is unknown for some

@@ -24,11 +24,14 @@ use parking_lot::{Mutex, MutexGuard};
 use seedbed_hypervisor::{Inventory, Verb};
 use seedbed_simulated_apiserver::Change;
 use serde_json::Value;
-use state::{GRACE_PERIOD, State};
+use state::State;
 
 use super::queries::Objects;
 use crate::call::{Boundary, Call};
 use crate::{Environment, NAMESPACE};
+
+/// How long after a change by a user or a late call the operator may act on the state that it read before.
+const GRACE_PERIOD: Duration = Duration::from_secs(150);
 
 /// Checks invariants and remembers the first violation.
 pub(crate) struct InvariantChecker {

@@ -2,10 +2,10 @@
 
 use seedbed_hypervisor::{Inventory, Owner, Verb};
 
-use super::state::{GRACE_PERIOD, State, is_being_deleted};
-use super::{InvariantChecker, data};
+use super::state::State;
+use super::{GRACE_PERIOD, InvariantChecker, data};
 use crate::call::Call;
-use crate::sim::queries::{Objects, path};
+use crate::sim::queries::{Objects, is_being_deleted, path};
 
 impl InvariantChecker {
     pub fn before_host_change(

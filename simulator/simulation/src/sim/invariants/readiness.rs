@@ -8,8 +8,7 @@ use seedbed_simulated_apiserver::is_ready;
 use serde_json::Value;
 
 use super::InvariantChecker;
-use super::state::is_being_deleted;
-use crate::sim::queries::{Objects, path, running_domain, uid};
+use crate::sim::queries::{Objects, is_being_deleted, path, running_domain, uid};
 
 /// Interval between checks of the condition `Ready`.
 const READY_CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -5,8 +5,9 @@ use std::time::Duration;
 use seedbed_simulated_apiserver::Change;
 use serde_json::Value;
 
-use super::state::{GRACE_PERIOD, State, control_plane_replicas, is_being_deleted};
-use crate::sim::queries::{Objects, owner, path, uid};
+use super::GRACE_PERIOD;
+use super::state::{State, control_plane_replicas};
+use crate::sim::queries::{Objects, is_being_deleted, owner, path, uid};
 
 /// Returns the violation if the operator deletes a machine that it must keep.
 pub fn deletion_violation(

@@ -6,12 +6,10 @@ use std::time::Duration;
 use seedbed_simulated_apiserver::is_ready;
 use serde_json::Value;
 
+use super::GRACE_PERIOD;
 use super::data::Data;
 use super::secrets::Secrets;
-use crate::sim::queries::{Objects, name, owner, path, uid};
-
-/// How long after a change by a user or a late call the operator may act on the state that it read before.
-pub const GRACE_PERIOD: Duration = Duration::from_secs(150);
+use crate::sim::queries::{Objects, is_being_deleted, name, owner, path, uid};
 
 #[derive(Default)]
 pub struct State {
@@ -159,10 +157,6 @@ fn has_outage(machine: &Value) -> bool {
         || spec["network"] == "Isolated"
         || is_resized && !machine["status"]["shutdownStartedAt"].is_null()
         || !machine["metadata"]["annotations"]["seedbed.dev/restart"].is_null()
-}
-
-pub fn is_being_deleted(object: &Value) -> bool {
-    path(object, &["metadata", "deletionTimestamp"]).is_some()
 }
 
 pub fn is_initialized(cluster: &Value) -> bool {

@@ -6,9 +6,9 @@ use seedbed_hypervisor::Inventory;
 use seedbed_simulated_apiserver::Event;
 use serde_json::Value;
 
-use super::state::{State, is_being_deleted, is_initialized};
+use super::state::{State, is_initialized};
 use crate::call::Call;
-use crate::sim::queries::{path, running_domain, uid};
+use crate::sim::queries::{is_being_deleted, path, running_domain, uid};
 
 /// Returns the contradiction in a status, if any.
 pub fn status_violation(

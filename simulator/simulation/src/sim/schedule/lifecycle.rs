@@ -1,11 +1,11 @@
-//! Draws the actions on whole clusters and their snapshots.
+//! Draws snapshots, restores, clones, hibernation, expiry and settings, and what users and Argo CD do to objects.
 
 use std::time::Duration;
 
 use seedbed_simulated_apiserver::Propagation;
 
+use super::{Action, CLONE, ScheduledAction};
 use crate::Rng;
-use crate::sim::schedule::{Action, CLONE, ScheduledAction};
 
 /// The kinds that users keep in files.
 const KINDS: [&str; 7] = [

@@ -7,14 +7,10 @@ use seedbed_planner::snapshot::CONTENTS_KEY;
 use seedbed_simulated_apiserver::Propagation;
 use serde_json::{Value, json};
 
-use super::LifecycleAction;
 use crate::objects;
 use crate::sim::SimulationRun;
 use crate::sim::queries::{name, path, uid};
-use crate::sim::schedule::{CLONE, CLUSTERS};
-
-/// An object that a user creates again as soon as it is gone.
-pub(crate) struct Recreation(Value);
+use crate::sim::schedule::{CLONE, CLUSTERS, LifecycleAction};
 
 impl SimulationRun {
     /// Ignores errors, because the API server may reject an action. Users see the rejection.
@@ -76,7 +72,7 @@ impl SimulationRun {
                     self.delete_as_user(kind, name(&object), propagation);
                     let file =
                         json!({"kind": kind, "metadata": {"name": name(&object)}, "spec": object["spec"]});
-                    self.recreations.push(Recreation(file));
+                    self.recreations.push(file);
                 }
             }
         }
@@ -85,7 +81,7 @@ impl SimulationRun {
     /// Creates the objects again whose deletion has ended.
     pub(crate) fn recreate_deleted(&mut self) {
         let (env, before) = (&self.env, self.recreations.len());
-        self.recreations.retain(|Recreation(file)| {
+        self.recreations.retain(|file| {
             if let Some(old) = env.get(file["kind"].as_str().unwrap_or_default(), name(file)) {
                 return !old["metadata"]["deletionTimestamp"].is_null();
             }
