@@ -183,6 +183,9 @@ impl SimulationRun {
             }
         }
         for upgrade in self.env.list("ClusterUpgrade") {
+            if upgrade["status"]["conditions"].to_string().contains("or delete this ClusterUpgrade") {
+                self.delete("ClusterUpgrade", &upgrade);
+            }
             if reason(&upgrade, "Stalled") != Some("DrainBlocked") {
                 continue;
             }
