@@ -166,9 +166,13 @@ async fn print_undo(seed: &SeedCluster, name: &str, console: &Console) {
         console.print_step("to undo it", &format!("kubectl seedbed snapshot restore {name}"));
     }
     if is_partial || has_rescued {
-        let lost = if is_partial { "the control plane was" } else { "some disks were" };
+        let lost = if is_partial {
+            "the control plane was lost"
+        } else {
+            "a machine had lost a disk or had not joined"
+        };
         let text = format!(
-            "{lost} lost, and {name} has the disks that were left; to get their files: kubectl seedbed snapshot export {name}"
+            "{lost}, and {name} has the disks that were left; to get their files: kubectl seedbed snapshot export {name}"
         );
         console.print_step("kept", &text);
     }

@@ -137,7 +137,7 @@ pub async fn load(
     Ok(Ok(Plan { cluster, hypervisor, contents, keys, copies }))
 }
 
-/// Leaves only the machines that have all their disks, with data. Returns those that have some of them.
+/// Leaves only the machines that were nodes and have all their disks. Returns the others that have a disk which may have data.
 async fn take_damaged(
     machines: &mut Vec<DevMachine>,
     host: &HypervisorHost,
@@ -146,7 +146,7 @@ async fn take_damaged(
     let mut damaged = Vec::new();
     for found in std::mem::take(machines) {
         let disks = disks::with_data(&found, host, hypervisor).await?;
-        if disks.len() > found.spec.machine.extra_disks.len() {
+        if machine::had_data(&found) && disks.len() > found.spec.machine.extra_disks.len() {
             machines.push(found);
         } else if !disks.is_empty() {
             damaged.push((found, disks));

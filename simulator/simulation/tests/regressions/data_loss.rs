@@ -175,6 +175,23 @@ async fn restore_keeps_the_extra_disk_of_a_lost_machine() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn restore_keeps_the_disks_of_halted_machines_that_lost_their_status() {
+    let loss = async |env: &Environment| {
+        for name in ["demo-workers-0", "demo-cp-0"] {
+            env.patch_spec("DevMachine", name, &json!({"powerState": "Halted"})).unwrap();
+            until(env, "off", async |env| {
+                env.get("DevMachine", name).unwrap()["status"]["powerState"] == "Off"
+            })
+            .await;
+        }
+        for name in ["demo-workers-0", "demo-cp-0"] {
+            env.clear_status("DevMachine", name).unwrap();
+        }
+    };
+    restore_after(loss, &[("demo-cp-0", 0), ("demo-cp-0", 1), WORKER[0], WORKER[1]]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn cluster_keeps_its_share_of_a_full_host_during_a_restore() {
     let env = environment();
     let _operator = env.start_operator();
