@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::GRACE_PERIOD;
 use super::data::Data;
 use super::secrets::Secrets;
-use crate::sim::queries::{Objects, is_being_deleted, name, owner, path, uid};
+use crate::sim::queries::{Objects, name, owner, path, uid};
 
 #[derive(Default)]
 pub struct State {
