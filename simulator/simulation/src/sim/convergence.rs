@@ -314,7 +314,7 @@ pub(super) fn has_ended(upgrade: &Value) -> bool {
     let ended = conditions.into_iter().flatten().any(|c| {
         c["type"] == "Succeeded"
             && (c["status"] == "True"
-                || ["RolledBack", "RestoredFromSnapshot", "Cancelled"]
+                || ["RolledBack", "RestoredFromSnapshot", "Restored", "Cancelled"]
                     .contains(&c["reason"].as_str().unwrap_or_default()))
     });
     ended
