@@ -1,6 +1,6 @@
 # Commands for users and developers. `make help` lists them.
 #
-# All commands of the group "Use Seedbed" take INSTANCE=name, so that one machine can run several seed clusters. docs/instances.md explains
+# All commands of the group "Use Seedbed" take INSTANCE=name, so that one machine can run several seed clusters. docs/guides/instances.md explains
 # the other variables.
 
 SHELL := /bin/bash

@@ -1,4 +1,4 @@
-//! What the user can choose with environment variables; docs/downloads.md lists them.
+//! What the user can choose with environment variables; docs/guides/downloads.md lists them.
 
 use std::{
     env,

@@ -1,5 +1,5 @@
 image:
-  # Required, because no image is published. `make dist` builds one; see docs/seed-cluster.md.
+  # Required, because no image is published. `make dist` builds one; see docs/guides/seed-cluster.md.
   repository: ""
   # Default: the chart's appVersion.
   tag: ""
@@ -28,7 +28,7 @@ log:
 # Maximum number of concurrent reconciles per kind.
 concurrency: 16
 
-# docs/measurements.md has the memory that the operator uses with 1000 clusters.
+# docs/reference/measurements.md has the memory that the operator uses with 1000 clusters.
 resources:
   requests: {cpu: 50m, memory: 128Mi}
   limits: {memory: 512Mi}

@@ -24,7 +24,7 @@ static DIRS: [(&str, Dir); 4] = [
 pub(crate) const SAMPLE_PATH: &str = "config/samples/devcluster.yaml";
 pub(crate) const SAMPLE: &str = include_str!("../../config/samples/devcluster.yaml");
 
-pub(crate) const RUNBOOK: &str = include_str!("../../docs/runbook.md");
+pub(crate) const RUNBOOK: &str = include_str!("../../docs/reference/runbook.md");
 
 /// Returns the files in a directory, with their paths in it.
 pub(crate) fn files_below(dir: &str) -> impl Iterator<Item = (PathBuf, &'static [u8])> {

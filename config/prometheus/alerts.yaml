@@ -1,4 +1,4 @@
-# docs/runbook.md has a section for each alert. The external label `seedbed_runbook` of Prometheus is the URL of that page.
+# docs/reference/runbook.md has a section for each alert. The external label `seedbed_runbook` of Prometheus is the URL of that page.
 # What a user wanted causes no alert: paused and hibernated clusters, halted, suspended or isolated machines, and cancelled upgrades.
 # Only if etcd loses its quorum does an outage count, whoever caused it.
 # alerts_test.yaml tests the rules.
@@ -20,7 +20,7 @@ spec:
           annotations:
             summary: DevCluster {{ $labels.namespace }}/{{ $labels.name }} needs your attention
             description: The operator cannot continue by itself. `kubectl --context seed describe devcluster {{ $labels.name }} -n {{ $labels.namespace }}` shows the reason and what to do.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedclusterstalled'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedclusterstalled'
         - alert: SeedbedClusterNotReady
           expr: |
             max by (namespace, name) (seedbed_devcluster_status_condition{type="ControlPlaneInitialized", status="True"}) == 1
@@ -31,7 +31,7 @@ spec:
           annotations:
             summary: DevCluster {{ $labels.namespace }}/{{ $labels.name }} is no longer Ready
             description: The cluster has not been Ready for 30 minutes. The message of its condition Ready names the cause.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedclusternotready'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedclusternotready'
         - alert: SeedbedControlPlaneUnknown
           expr: |
             max by (namespace, name) (seedbed_devcluster_status_condition{type="ControlPlaneReady", status="Unknown"}) == 1
@@ -41,7 +41,7 @@ spec:
           annotations:
             summary: The API server of DevCluster {{ $labels.namespace }}/{{ $labels.name }} is unreachable
             description: The state of its nodes is unknown. The operator changes nothing until the API server answers.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedcontrolplaneunknown'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedcontrolplaneunknown'
         - alert: SeedbedAddonsNotReady
           expr: |
             max by (namespace, name) (seedbed_devcluster_status_condition{type="AddonsReady", status="False", reason=~"AddonFailed|AddonNotReady|InvalidSpec"}) == 1
@@ -51,7 +51,7 @@ spec:
           annotations:
             summary: An add-on of DevCluster {{ $labels.namespace }}/{{ $labels.name }} does not work
             description: Helm has failed, the values of the add-on are too large, or its pods are not Ready. The message of the condition AddonsReady names the cause.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedaddonsnotready'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedaddonsnotready'
         - alert: SeedbedPoolShort
           expr: |
             max by (namespace, name, cluster) (seedbed_nodepool_status_replicas_ready < seedbed_nodepool_spec_replicas)
@@ -62,7 +62,7 @@ spec:
           annotations:
             summary: NodePool {{ $labels.namespace }}/{{ $labels.name }} has only {{ $value }} Ready workers
             description: "`kubectl --context seed get devmachines -n {{ $labels.namespace }} -l seedbed.dev/pool={{ $labels.name }} -o wide` shows the reason for each machine."
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedpoolshort'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedpoolshort'
         - alert: SeedbedUpgradeStalled
           expr: |
             max by (namespace, name, cluster) (seedbed_clusterupgrade_status_condition{type="Stalled", status="True", reason!~"RolledBack|RestoredFromSnapshot"}) == 1
@@ -73,7 +73,7 @@ spec:
           annotations:
             summary: ClusterUpgrade {{ $labels.namespace }}/{{ $labels.name }} of {{ $labels.cluster }} needs your attention
             description: The operator cannot continue by itself. `kubectl --context seed describe clusterupgrade {{ $labels.name }} -n {{ $labels.namespace }}` shows the step and the reason.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedupgradestalled'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedupgradestalled'
         - alert: SeedbedUpgradeRolledBack
           expr: |
             max by (namespace, name, cluster, to) (seedbed_clusterupgrade_status_phase{phase="RolledBack"}) == 1
@@ -82,7 +82,7 @@ spec:
           annotations:
             summary: ClusterUpgrade {{ $labels.namespace }}/{{ $labels.name }} failed, and {{ $labels.cluster }} was rolled back to the old version
             description: The message of its condition Succeeded names the cause. To try again, delete the ClusterUpgrade or change spec.version of the cluster. The alert ends when the ClusterUpgrade is deleted, or when another one to the same version is complete.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedupgraderolledback'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedupgraderolledback'
     # These need the targets of child clusters.
     - name: seedbed.health
       rules:
@@ -96,7 +96,7 @@ spec:
           annotations:
             summary: Node {{ $labels.machine }} of {{ $labels.namespace }}/{{ $labels.cluster }} is not Ready
             description: "`kubectl --context seed describe devmachine {{ $labels.machine }} -n {{ $labels.namespace }}` shows the reason."
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbednodenotready'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbednodenotready'
         - alert: SeedbedNodePressure
           expr: max by (namespace, cluster, machine, condition) (seedbed_node_condition{condition=~".+Pressure"}) == 1
           for: 5m
@@ -104,7 +104,7 @@ spec:
           annotations:
             summary: Node {{ $labels.machine }} of {{ $labels.namespace }}/{{ $labels.cluster }} has {{ $labels.condition }}
             description: The kubelet evicts pods, and the node takes no new ones.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbednodepressure'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbednodepressure'
         - alert: SeedbedApiServerErrors
           expr: |
             sum by (namespace, cluster) (rate(seedbed_apiserver_requests_total{code="5xx"}[5m]))
@@ -114,7 +114,7 @@ spec:
           annotations:
             summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.namespace }}/{{ $labels.cluster }} fail"
             description: Its API server answers with status codes of 500 and above.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedapiservererrors'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedapiservererrors'
         - alert: SeedbedEtcdAlmostFull
           expr: max by (namespace, cluster) (seedbed_etcd_size_bytes / seedbed_etcd_quota_bytes) > 0.8
           for: 10m
@@ -122,14 +122,14 @@ spec:
           annotations:
             summary: etcd of {{ $labels.namespace }}/{{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its quota
             description: At the quota, the cluster refuses all writes.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedetcdalmostfull'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedetcdalmostfull'
         - alert: SeedbedCertificateExpires
           expr: min by (namespace, cluster, certificate) (seedbed_certificate_expiry_timestamp_seconds{certificate!="kubelet"}) - time() < 30 * 86400
           labels: {severity: warning}
           annotations:
             summary: The certificate {{ $labels.certificate }} of {{ $labels.namespace }}/{{ $labels.cluster }} expires in {{ $value | humanizeDuration }}
             description: After that, nothing can connect to the component.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedcertificateexpires'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedcertificateexpires'
     - name: seedbed.hosts
       rules:
         - alert: SeedbedHostCallsFail
@@ -139,7 +139,7 @@ spec:
           annotations:
             summary: Calls to hypervisor hosts fail ({{ $labels.operation }})
             description: A host does not answer, or not in time. `kubectl --context seed get hypervisorhosts -o wide` shows which one.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedhostcallsfail'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedhostcallsfail'
         - alert: SeedbedOrphans
           expr: max by (name) (seedbed_hypervisorhost_orphans) > 0
           for: 2h
@@ -147,7 +147,7 @@ spec:
           annotations:
             summary: "{{ $value }} orphaned machines or networks on host {{ $labels.name }}"
             description: Their DevCluster no longer exists. status.orphans of the HypervisorHost lists them, and spec.orphanPolicy decides whether the operator deletes them.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedorphans'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedorphans'
     - name: seedbed.operator
       rules:
         - alert: SeedbedOperatorAbsent
@@ -157,7 +157,7 @@ spec:
           annotations:
             summary: No Seedbed operator reports metrics
             description: The clusters continue to run, but nothing manages them.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedoperatorabsent'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedoperatorabsent'
         - alert: SeedbedReconcileErrors
           expr: sum by (controller, category) (rate(seedbed_reconcile_errors_total{category!~"conflict|gone"}[15m])) > 0.05
           for: 30m
@@ -165,4 +165,4 @@ spec:
           annotations:
             summary: Reconciles of controller {{ $labels.controller }} keep failing ({{ $labels.category }})
             description: See the events with the reason StepFailed and the operator's log.
-            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/runbook.md" }}#seedbedreconcileerrors'
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedreconcileerrors'

@@ -1,4 +1,4 @@
-# A host whose machines are containers, for hosts without KVM, CI and quick trials. docs/machine-types.md lists the differences.
+# A host whose machines are containers, for hosts without KVM, CI and quick trials. docs/concepts/machine-types.md lists the differences.
 apiVersion: seedbed.dev/v1alpha1
 kind: HypervisorHost
 metadata:

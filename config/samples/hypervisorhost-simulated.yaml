@@ -1,5 +1,5 @@
 # A simulated host, for rehearsals with many clusters and for measurements. It exists only in the memory of seedbed-simulator and runs no
-# guests. docs/simulated-hosts.md describes its limits.
+# guests. docs/contributing/simulated-hosts.md describes its limits.
 apiVersion: seedbed.dev/v1alpha1
 kind: HypervisorHost
 metadata: {name: rehearsal}

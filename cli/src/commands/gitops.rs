@@ -112,7 +112,7 @@ pub(super) fn branch_warning(repository: &Repository) -> Option<String> {
     if has("revision: HEAD") && !has("data.revision") {
         return Some(format!(
             "the ApplicationSets in {dir}/argocd follow HEAD instead of the branch {branch}, so `git switch` deletes the clusters \
-             that the other branch lacks. \"Update an older repository\" in docs/gitops.md has the lines to add."
+             that the other branch lacks. \"Update an older repository\" in docs/guides/gitops.md has the lines to add."
         ));
     }
     (checked_out_branch(repository).as_ref() != Some(branch)).then(|| {

@@ -1,7 +1,7 @@
 //! The YAML examples of the documentation. A block has whole objects, or a part of one below a comment with its kind.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use seedbed_tests::fixtures::{cluster, with};
 use seedbed_tests::{Case, TestContext};
@@ -27,15 +27,18 @@ fn minimal(kind: &str) -> Value {
     json!({"apiVersion": "seedbed.dev/v1alpha1", "kind": kind, "metadata": {"name": "demo"}, "spec": spec})
 }
 
+/// Returns the Markdown files below a directory.
+fn pages(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let files = entries.flat_map(|path| if path.is_dir() { pages(&path) } else { vec![path] });
+    files.filter(|path| path.extension().is_some_and(|extension| extension == "md")).collect()
+}
+
 async fn examples(ctx: TestContext) {
     ctx.create_namespace("examples").await;
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let pages = fs::read_dir(root.join("docs"))
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| path.is_file());
     let (mut checked, mut refused) = (0, Vec::new());
-    for page in pages.chain([root.join("README.md")]) {
+    for page in pages(&root.join("docs")).into_iter().chain([root.join("README.md")]) {
         let text = fs::read_to_string(&page).unwrap();
         for block in text.split("```").filter_map(|block| block.strip_prefix("yaml\n")) {
             for document in block.split("\n---\n") {

@@ -16,7 +16,7 @@ pub fn page() -> Page {
         "{NOTICE}# Conditions\n\n\
          Each condition has a status (`True`, `False`, or `Unknown` if it cannot be observed), a reason from the list below, a message that\n\
          says what was found and what to do, and the generation of the spec that it describes. `lastTransitionTime` only changes with the\n\
-         status. [Troubleshooting](../troubleshooting.md) describes how to find the cause of a problem.\n\n\
+         status. [Troubleshooting](../guides/troubleshooting.md) describes how to find the cause of a problem.\n\n\
          ## Types\n\n\
          The summary is `Ready`, and `Succeeded` for a `ClusterUpgrade`. `Reconciling` is True while the operator works on the object or\n\
          waits for something. `Stalled` is True if the operator cannot continue until the user changes something. At most one of the three is\n\

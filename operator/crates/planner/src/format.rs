@@ -1,7 +1,7 @@
 //! Versions of what the operator stores.
 //!
 //! An operator must not change what a later one stored: it would drop the fields that it does not know, or mistake another hash
-//! for another spec. Whatever names no version has version 1. `docs/compatibility.md` lists the formats.
+//! for another spec. Whatever names no version has version 1. `docs/reference/compatibility.md` lists the formats.
 
 use std::collections::BTreeMap;
 

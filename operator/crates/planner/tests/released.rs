@@ -1,5 +1,5 @@
 //! Pins the hashes of all samples. If one changes, the next release replaces the workers or reinstalls the add-ons of every user.
-//! Do not update the files in `tests/released`: keep the old hash as it is, and add a version (`docs/compatibility.md`).
+//! Do not update the files in `tests/released`: keep the old hash as it is, and add a version (`docs/reference/compatibility.md`).
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 use std::fs;

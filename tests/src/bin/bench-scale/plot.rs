@@ -1,4 +1,4 @@
-//! Draws the plot of docs/measurements.md: the cost per cluster, by the number of clusters.
+//! Draws the plot of docs/reference/measurements.md: the cost per cluster, by the number of clusters.
 
 use std::fmt::Write as _;
 use std::fs;
