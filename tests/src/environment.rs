@@ -50,7 +50,7 @@ impl Programs {
             operator: program("seedbed-operator"),
             supervisor: program("kubectl-seedbed"),
             release: std::env::var_os("SEEDBED_TEST_RELEASE")
-                .map_or_else(|| build_release(with_guest_image), PathBuf::from),
+                .map_or_else(|| build_release(&program("kubectl-seedbed"), with_guest_image), PathBuf::from),
             others: if upgrades { other_releases() } else { Vec::new() },
         }
     }
@@ -68,11 +68,12 @@ pub fn pinned_version(key: &str) -> String {
     versions.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap().to_owned()
 }
 
-fn build_release(with_guest_image: bool) -> PathBuf {
-    let (images, version) = (repository_root().join("images"), pinned_version("KUBERNETES"));
-    let script = images.join(if with_guest_image { "release" } else { "seed-tools" });
-    let output = Command::new(&script).arg(version).stderr(std::process::Stdio::inherit()).output().unwrap();
-    assert!(output.status.success(), "{}: {}", script.display(), output.status);
+fn build_release(plugin: &Path, with_guest_image: bool) -> PathBuf {
+    let what = if with_guest_image { "release" } else { "seed-tools" };
+    let mut provide = Command::new(plugin);
+    provide.args(["provide", what, &pinned_version("KUBERNETES")]).stderr(std::process::Stdio::inherit());
+    let output = provide.output().unwrap();
+    assert!(output.status.success(), "provide {what}: {}", output.status);
     PathBuf::from(String::from_utf8(output.stdout).unwrap().trim())
 }
 
