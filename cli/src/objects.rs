@@ -1,12 +1,27 @@
 //! What all of Seedbed's kinds have in common: a name and conditions.
 
+use std::fmt::Debug;
+
+use k8s_openapi::NamespaceResourceScope;
 use kube::{Resource, ResourceExt as _};
 use seedbed_crds::{
     ClusterRestore, ClusterSnapshot, ClusterUpgrade, Condition, DevCluster, DevMachine, KubernetesRelease,
     NodePool,
 };
+use serde::{Serialize, de::DeserializeOwned};
 
 use crate::error::Error;
+
+/// A kind whose objects are in namespaces, with everything that the client needs to read and write it.
+pub(crate) trait Object:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
+{
+}
+impl<
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned,
+> Object for K
+{
+}
 
 /// Identifies an object of the seed cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

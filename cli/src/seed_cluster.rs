@@ -1,12 +1,12 @@
 //! Connects to a seed cluster, which is the embedded seed of an instance or any other, and to its child clusters.
 
-use std::{env, fmt::Debug, net::IpAddr, path::PathBuf, time::Duration};
+use std::{env, net::IpAddr, path::PathBuf, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use hyper_util::client::proxy::matcher::Matcher;
-use k8s_openapi::{NamespaceResourceScope, api::core::v1::Secret};
+use k8s_openapi::api::core::v1::Secret;
 use kube::{
-    Api, Client, Config, Resource, ResourceExt as _,
+    Api, Client, Config, ResourceExt as _,
     api::{ApiResource, DeleteParams, DynamicObject, ListParams, PostParams, Preconditions},
     config::{Cluster, KubeConfigOptions, Kubeconfig, NamedContext},
 };
@@ -16,13 +16,12 @@ use seedbed_seed::{
     DEFAULT_NAME, Instance, SYSTEM_NAMESPACE,
     kubeconfig::{self, ClusterAccess},
 };
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::{
     args::Target,
     error::Error,
-    objects::{Key, to_yaml},
+    objects::{Key, Object, to_yaml},
     reconnect::{reconnecting, with_timeout},
     user_kubeconfig::SearchPath,
 };
@@ -118,28 +117,22 @@ impl SeedCluster {
         self.namespace.as_deref().unwrap_or(self.client.default_namespace())
     }
 
-    pub(crate) fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+    pub(crate) fn api<K: Object>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), self.namespace())
     }
 
     /// Returns the API for lists: of all namespaces, unless `--namespace` names one.
-    pub(crate) fn list_api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+    pub(crate) fn list_api<K: Object>(&self) -> Api<K> {
         if self.namespace.is_some() { self.api() } else { Api::all(self.client.clone()) }
     }
 
-    pub(crate) async fn list<K>(&self) -> Result<Vec<K>, Error>
-    where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
-    {
+    pub(crate) async fn list<K: Object>(&self) -> Result<Vec<K>, Error> {
         let list = self.list_api().list(&ListParams::default()).await;
         Ok(list.map_err(self.failed(format!("list {}", K::plural(&()))))?.items)
     }
 
     /// Returns the object of this name. If there is none, the error lists the others.
-    pub(crate) async fn get<K>(&self, name: &str) -> Result<K, Error>
-    where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
-    {
+    pub(crate) async fn get<K: Object>(&self, name: &str) -> Result<K, Error> {
         let kind = K::kind(&());
         if let Some(found) =
             self.api().get_opt(name).await.map_err(self.failed(format!("read {kind} {name}")))?
@@ -192,10 +185,7 @@ impl SeedCluster {
     }
 
     /// Requests the deletion of exactly this object, not of a later one with its name. Returns it, unless it is gone.
-    pub(crate) async fn delete<K>(&self, object: &K) -> Result<Option<K>, Error>
-    where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
-    {
+    pub(crate) async fn delete<K: Object>(&self, object: &K) -> Result<Option<K>, Error> {
         let same = DeleteParams::default()
             .preconditions(Preconditions { uid: object.uid(), resource_version: None });
         match self.api::<K>().delete(&object.name_any(), &same).await {

@@ -1,12 +1,11 @@
 //! Gets the tables that `kubectl get` prints from the API server.
 
 use http::{Request, header::ACCEPT};
-use k8s_openapi::NamespaceResourceScope;
-use kube::{Resource, core::PartialObjectMeta};
+use kube::core::PartialObjectMeta;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{error::Error, seed_cluster::SeedCluster};
+use crate::{error::Error, objects::Object, seed_cluster::SeedCluster};
 
 /// A list as the API server formats it for kubectl.
 #[derive(Deserialize)]
@@ -37,10 +36,10 @@ pub(super) enum Columns {
 }
 
 /// Returns the headings and the rows of a kind, or `None` if it has no objects.
-pub(super) async fn rows<K>(seed: &SeedCluster, wanted: Columns) -> Result<Option<Vec<Vec<String>>>, Error>
-where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
-{
+pub(super) async fn rows<K: Object>(
+    seed: &SeedCluster,
+    wanted: Columns,
+) -> Result<Option<Vec<Vec<String>>>, Error> {
     let failed = || seed.failed(format!("list {}", K::plural(&())));
     let request = Request::get(seed.list_api::<K>().resource_url())
         .header(ACCEPT, "application/json;as=Table;v=v1;g=meta.k8s.io");

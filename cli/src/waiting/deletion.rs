@@ -1,33 +1,27 @@
 //! Waits until objects no longer exist.
 
-use std::{
-    fmt::Debug,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
-use k8s_openapi::NamespaceResourceScope;
-use kube::{Resource, ResourceExt as _};
+use kube::ResourceExt as _;
 use seedbed_crds::{DevCluster, NodePool, conditions::condition};
-use serde::de::DeserializeOwned;
 
-use crate::{args::Timeout, console::Console, error::Error, objects::HasState, seed_cluster::SeedCluster};
+use crate::{
+    args::Timeout,
+    console::Console,
+    error::Error,
+    objects::{HasState, Object},
+    seed_cluster::SeedCluster,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Waits until the object is gone. Fails if another one has taken its name.
-pub(crate) async fn until_deleted<K>(
+pub(crate) async fn until_deleted<K: Object + HasState>(
     seed: &SeedCluster,
     object: &K,
     timeout: Timeout,
     console: &Console,
-) -> Result<(), Error>
-where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-        + Clone
-        + Debug
-        + DeserializeOwned
-        + HasState,
-{
+) -> Result<(), Error> {
     let Some(other) = successor(seed, object, timeout, console).await? else { return Ok(()) };
     let message = "deleted, but something has created it again, such as Argo CD: remove it there".to_owned();
     Err(Error::Unfinished { object: other.state().key.for_kubectl(), message })
@@ -55,19 +49,12 @@ pub(crate) async fn after_deletion(
 }
 
 /// Waits until the object is gone, and returns the one that has its name then.
-async fn successor<K>(
+async fn successor<K: Object + HasState>(
     seed: &SeedCluster,
     object: &K,
     timeout: Timeout,
     console: &Console,
-) -> Result<Option<K>, Error>
-where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-        + Clone
-        + Debug
-        + DeserializeOwned
-        + HasState,
-{
+) -> Result<Option<K>, Error> {
     let (api, name, deadline) = (seed.api::<K>(), object.name_any(), timeout.deadline());
     loop {
         let mut found =

@@ -126,8 +126,7 @@ pub(super) fn file_for_selection(seed: &SeedCluster) -> Option<PathBuf> {
 pub(super) async fn add(seed: &SeedCluster, cluster: &Key, console: &Console) -> Result<String, Error> {
     update(seed, console).await?;
     let (search, name) = (seed.search_path(), context_of(seed, cluster, console).await?);
-    let for_user =
-        seed.instance.as_ref().map_or_else(|| name.clone(), |instance| name_for_user(instance, &name));
+    let for_user = name_in_users_file(seed, &name);
     Ok(if uses_instance_file(seed, &search) {
         format!("its context is {name}")
     } else if search.users_files().any(|file| has_contexts(file, &seed.address)) {
@@ -155,7 +154,7 @@ pub(super) async fn select(seed: &SeedCluster, cluster: &Key, console: &Console)
     let (target, search) = (file_for_selection(seed), seed.search_path());
     let names = refresh(seed, ContextSelection::Set(&name), target.as_deref(), console).await?;
     let instance = seed.instance.as_ref();
-    let for_user = instance.map_or_else(|| name.clone(), |instance| name_for_user(instance, &name));
+    let for_user = name_in_users_file(seed, &name);
     if target.is_some() && names.contains(&for_user) {
         return Ok(format!("selected {for_user}"));
     }
@@ -208,6 +207,11 @@ pub(super) fn name_for_user(instance: &Instance, context: &str) -> String {
     if instance.name() == DEFAULT_NAME { context.to_owned() } else { format!("{instance}-{context}") }
 }
 
+/// Does the same for any seed cluster. Only the contexts of an instance get a prefix.
+fn name_in_users_file(seed: &SeedCluster, context: &str) -> String {
+    seed.instance.as_ref().map_or_else(|| context.to_owned(), |instance| name_for_user(instance, context))
+}
+
 /// Returns the contexts of the child clusters. `existing` are the names of those that the instance has now.
 async fn children(
     seed: &SeedCluster,
@@ -236,7 +240,7 @@ async fn children(
 fn context_names(clusters: &[Key], existing: &[String]) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     for key in clusters {
-        let (usual, other) = (key.context(), format!("{}/{}", key.namespace, key.name));
+        let (usual, other) = (key.context(), key.qualified());
         names.push(if names.contains(&usual) || existing.contains(&other) { other } else { usual });
     }
     names

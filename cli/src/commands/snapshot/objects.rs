@@ -2,14 +2,11 @@
 
 use std::{
     collections::BTreeMap,
-    fmt::Debug,
     time::{Duration, Instant},
 };
 
-use k8s_openapi::{
-    NamespaceResourceScope, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp,
-};
-use kube::{Api, Resource, ResourceExt, api::PostParams};
+use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use kube::{Api, ResourceExt, api::PostParams};
 use seedbed_crds::{
     ClusterSnapshot, HypervisorHost,
     conditions::{Reason, condition},
@@ -18,29 +15,18 @@ use seedbed_planner::{
     format, names,
     snapshot::{CONTENTS_KEY, Contents},
 };
-use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     args::Timeout,
     console::Console,
     error::Error,
     interrupt,
-    objects::{HasState, Key, State},
+    objects::{HasState, Key, Object, State},
     seed_cluster::SeedCluster,
     waiting::until_deleted,
 };
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-pub(super) trait Object:
-    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
-{
-}
-impl<
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned,
-> Object for K
-{
-}
 
 pub(super) async fn create<K: Object>(seed: &SeedCluster, object: &K) -> Result<K, Error> {
     let name = format!("{} {}/{}", K::kind(&()), seed.namespace(), object.name_any());
