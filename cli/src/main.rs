@@ -15,6 +15,7 @@ mod provider;
 mod reconnect;
 mod redaction;
 mod releases;
+mod scratch;
 mod seed_cluster;
 mod tasks;
 mod translate;

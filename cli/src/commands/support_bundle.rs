@@ -1,9 +1,8 @@
 //! The command `support-bundle`: collects states and logs in one file, without secrets.
 
 use std::{
-    fs::{File, OpenOptions},
+    fs::File,
     io::{self, Read as _, Seek as _, SeekFrom},
-    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -21,7 +20,10 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::node::Node;
-use crate::{console::Console, error::Error, objects::Key, redaction::Redaction, seed_cluster::SeedCluster};
+use crate::{
+    console::Console, error::Error, objects::Key, redaction::Redaction, scratch::Scratch,
+    seed_cluster::SeedCluster,
+};
 
 const MAX_LOG_BYTES: u64 = 2 << 20;
 const CHILD_TIMEOUT: Duration = Duration::from_secs(20);
@@ -45,18 +47,17 @@ pub(super) async fn support_bundle(
         Some(name) => vec![seed.get(name).await?],
         None => seed.list().await?,
     };
-    let path = file.map_or_else(
-        || PathBuf::from(format!("seedbed-support-{}.tar", Timestamp::now().strftime("%Y%m%d-%H%M%S"))),
-        Path::to_owned,
-    );
-    let file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(&path)
-        .map_err(Error::file("create", &path))?;
+    // The process ID keeps two commands of the same second apart.
+    let default = || {
+        format!("seedbed-support-{}-{}.tar", Timestamp::now().strftime("%Y%m%d-%H%M%S"), std::process::id())
+    };
+    let path = file.map_or_else(|| PathBuf::from(default()), Path::to_owned);
+    if path.symlink_metadata().is_ok() {
+        return Err(Error::Exists { object: format!("the file {}", path.display()) });
+    }
+    let output = Scratch::new_in(Scratch::directory_of(&path)).map_err(Error::file("create", &path))?;
     let mut bundle = Bundle {
-        archive: tar::Builder::new(file),
+        archive: tar::Builder::new(output.file.try_clone().map_err(Error::file("create", &path))?),
         path: &path,
         redaction: Redaction::new()?,
         missing: Vec::new(),
@@ -83,6 +84,7 @@ pub(super) async fn support_bundle(
     let missing = bundle.missing.join("\n");
     bundle.add("missing.txt", Ok(missing.clone()))?;
     bundle.archive.finish().map_err(Error::file("write", &path))?;
+    output.persist(&path).map_err(Error::file("write", &path))?;
     missing.lines().for_each(|line| console.print_step("missing", line));
     console.print_step(
         "written",

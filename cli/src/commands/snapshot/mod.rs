@@ -7,7 +7,6 @@ mod clone_spec;
 mod deleted;
 mod objects;
 mod restore;
-mod scratch;
 mod take;
 mod transfer;
 

@@ -23,10 +23,9 @@ use seedbed_seed::{Instance, LOCAL_HOST};
 use super::{
     archive::{self, Writer, disk_name},
     objects::{contents, create, delete, describe, disk_copies, host, parse, wait},
-    scratch::Scratch,
 };
 use crate::{
-    args::Timeout, console::Console, error::Error, interrupt, privileges::invoking_user,
+    args::Timeout, console::Console, error::Error, interrupt, privileges::invoking_user, scratch::Scratch,
     seed_cluster::SeedCluster,
 };
 
@@ -83,7 +82,7 @@ pub(super) async fn export(
     if !is_piped && path.exists() {
         return Err(Error::Exists { object: format!("the file {}", path.display()) });
     }
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let dir = Scratch::directory_of(&path);
     let (dir, uid) =
         (&if is_piped { instance.dir() } else { dir.to_owned() }, snapshot.uid().unwrap_or_default());
     let write = |output: &mut dyn Write| {

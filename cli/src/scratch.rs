@@ -13,14 +13,19 @@ use nix::{
 };
 use tempfile::{NamedTempFile, TempPath};
 
-pub(super) struct Scratch {
-    pub(super) file: File,
+pub(crate) struct Scratch {
+    pub(crate) file: File,
     /// Some file systems, such as NFS and FAT, have no files without a name.
     name: Option<TempPath>,
 }
 
 impl Scratch {
-    pub(super) fn new_in(dir: &Path) -> io::Result<Self> {
+    /// Returns the directory in which a file has to begin if it is to get this name.
+    pub(crate) fn directory_of(path: &Path) -> &Path {
+        path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    }
+
+    pub(crate) fn new_in(dir: &Path) -> io::Result<Self> {
         let mut options = File::options();
         if let Ok(file) =
             options.read(true).write(true).mode(0o600).custom_flags(OFlag::O_TMPFILE.bits()).open(dir)
@@ -32,13 +37,13 @@ impl Scratch {
     }
 
     /// Returns a path at which other programs can open the file too.
-    pub(super) fn path(&self) -> PathBuf {
+    pub(crate) fn path(&self) -> PathBuf {
         let unnamed = || format!("/proc/{}/fd/{}", std::process::id(), self.file.as_raw_fd()).into();
         self.name.as_ref().map_or_else(unnamed, |name| name.to_path_buf())
     }
 
     /// Gives the file this name, unless another file has it.
-    pub(super) fn persist(self, path: &Path) -> io::Result<()> {
+    pub(crate) fn persist(self, path: &Path) -> io::Result<()> {
         self.file.sync_all()?;
         match self.name {
             Some(name) => name.persist_noclobber(path).map_err(Into::into),
