@@ -1,8 +1,9 @@
 //! The command `gitops init`, and the repositories that `up --gitops` accepts.
 
 use std::{
+    collections::BTreeMap,
     fs,
-    path::Path,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
 };
 
@@ -16,47 +17,85 @@ const TEMPLATE: &str = "config/gitops";
 const URL_FILE: &str = "argocd/repository.yaml";
 const TEMPLATE_URL: &str = "https://git.example.com/team/clusters.git";
 
-/// Writes the repository, and commits it.
+/// Writes the repository, and commits it. Continues what an interrupted run has begun.
 pub(super) fn init(dir: &Path, url: Option<&str>, console: &Console) -> Result<(), Error> {
-    let found = fs::read_dir(dir)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.file_name())
-        .find(|name| name != ".git");
-    if let Some(name) = found {
-        return Err(Error::unexpected(
-            dir.display().to_string(),
-            format!("{}, and wrote nothing", name.display()),
-            "a directory that does not exist or is empty",
-        ));
-    }
     url.map(check_url).transpose()?;
     // Without Git, nothing is to be written.
     git(Path::new("."), &["--version"])?;
     fs::create_dir_all(dir).map_err(Error::file("create the directory", dir))?;
-    let url = url.map_or_else(|| url_of(dir), |url| Ok(url.to_owned()))?;
-    for (path, content) in bundled::files_below(TEMPLATE) {
-        let mut text = String::from_utf8_lossy(content).into_owned();
-        if path == Path::new(URL_FILE) {
-            text = text.replace(TEMPLATE_URL, &serde_json::json!(url).to_string());
-        }
-        let path = dir.join(path);
+    // Two runs of Git would fail on each other's lock of the index.
+    let _turn =
+        fs::File::open(dir).and_then(|dir| dir.lock().map(|()| dir)).map_err(Error::file("lock", dir))?;
+    let files = template(dir, &url.map_or_else(|| url_of(dir), |url| Ok(url.to_owned()))?);
+    if let Some(found) = foreign_entry(dir, &files)? {
+        return Err(Error::Unfinished {
+            object: dir.display().to_string(),
+            message: format!(
+                "the directory already contains {}, so nothing was written; choose a new or empty directory",
+                found.strip_prefix(dir).unwrap_or(&found).display()
+            ),
+        });
+    }
+    for (path, text) in files.iter().filter(|(path, _)| !has_content(path)) {
         fs::create_dir_all(path.parent().unwrap_or(dir))
-            .and_then(|()| fs::write(&path, text))
-            .map_err(Error::file("write", &path))?;
+            .and_then(|()| fs::write(path, text))
+            .map_err(Error::file("write", path))?;
     }
     git(dir, &["init", "--quiet", "--initial-branch=main"])?;
     git(dir, &["add", "--all"])?;
     let has_author = git(dir, &["var", "GIT_AUTHOR_IDENT"]).is_ok();
     let author =
         if has_author { &[][..] } else { &["-c", "user.name=Seedbed", "-c", "user.email=seedbed@localhost"] };
-    git(dir, &[author, &["commit", "--quiet", "--message=Add the cluster dev and an example"]].concat())?;
+    if !git(dir, &["status", "--porcelain"])?.is_empty() {
+        git(dir, &[author, &["commit", "--quiet", "--message=Add the cluster dev and an example"]].concat())?;
+    }
     console.print(&format!(
         "Created the repository {0}. To get its cluster, run:\n\nkubectl seedbed up --gitops {0}",
         dir.display()
     ));
     Ok(())
+}
+
+/// Returns the files of a new repository in this directory.
+fn template(dir: &Path, url: &str) -> BTreeMap<PathBuf, String> {
+    let file = |(path, content): (PathBuf, &[u8])| {
+        let mut text = String::from_utf8_lossy(content).into_owned();
+        if path == Path::new(URL_FILE) {
+            text = text.replace(TEMPLATE_URL, &serde_json::json!(url).to_string());
+        }
+        (dir.join(path), text)
+    };
+    bundled::files_below(TEMPLATE).map(file).collect()
+}
+
+fn has_content(file: &Path) -> bool {
+    file.metadata().is_ok_and(|found| found.len() > 0)
+}
+
+/// Returns an entry of the directory, unless an earlier `init` can have left all of them as they are.
+fn foreign_entry(dir: &Path, files: &BTreeMap<PathBuf, String>) -> Result<Option<PathBuf>, Error> {
+    // After a commit, a missing file is one that the user has removed.
+    let is_edited = dir.join(".git").exists()
+        && git(dir, &["rev-parse", "--verify", "HEAD"]).is_ok()
+        && !files.keys().all(|path| has_content(path));
+    let mut pending = vec![dir.to_owned()];
+    while let Some(next) = pending.pop() {
+        for entry in fs::read_dir(&next).map_err(Error::file("read", &next))? {
+            let path = entry.map_err(Error::file("read", &next))?.path();
+            if path == dir.join(".git") {
+                continue;
+            }
+            let is_ours = match files.get(&path) {
+                Some(text) => fs::read_to_string(&path).is_ok_and(|found| found.is_empty() || found == *text),
+                None => path.is_dir() && files.keys().any(|file| file.starts_with(&path)),
+            };
+            if is_edited || path.is_symlink() || !is_ours {
+                return Ok(Some(path));
+            }
+            pending.extend(path.is_dir().then_some(path));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the URL for the argument of `--gitops`.
@@ -263,6 +302,32 @@ mod tests {
         let error = init(dir.path(), None, &Console::new(false)).unwrap_err().to_string();
         assert!(error.contains("README.md"), "{error}");
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn interrupted_init_continues_also_concurrently() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = template(dir.path(), &url_of(dir.path()).unwrap());
+        for (number, (path, text)) in files.iter().take(3).enumerate() {
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, if number < 2 { text.as_str() } else { "" }).unwrap();
+        }
+        std::thread::scope(|scope| {
+            for _ in 0..2 {
+                scope.spawn(|| init(dir.path(), None, &Console::new(false)).unwrap());
+            }
+        });
+        assert!(files.iter().all(|(path, text)| fs::read_to_string(path).unwrap() == *text));
+        assert_eq!(git(dir.path(), &["rev-list", "--count", "HEAD"]).unwrap(), "1\n");
+        assert_eq!(git(dir.path(), &["status", "--porcelain"]).unwrap(), "");
+    }
+
+    #[test]
+    fn removed_cluster_does_not_come_back() {
+        let dir = new_repository();
+        git(dir.path(), &["rm", "--quiet", "-r", "clusters"]).unwrap();
+        init(dir.path(), None, &Console::new(false)).unwrap_err();
+        assert!(!dir.path().join("clusters").exists());
     }
 
     #[test]
