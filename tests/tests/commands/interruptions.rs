@@ -136,9 +136,12 @@ const QUICK: [&str; 4] = [CREATE, DELETE, "snapshot create a good", "snapshot re
 const READERS: &str = "doctor, shell, run, status, check, version, completion, cluster list, cluster describe, cluster kubeconfig, \
     cluster audit-log, cluster forward, upgrade plan, snapshot list, node shell, node logs, node console, image list, release list, release serve";
 
-/// Commands that need a real host, or make one write that is the same each time.
-const NOT_HERE: &str = "snapshot export, snapshot import, image load, image remove, addon load, release add, release build, host setup, \
-    trust, approve, gitops init, support-bundle";
+/// Commands that `tests/commands`, `tests/snapshots` or a unit test interrupts.
+const ELSEWHERE: &str = "snapshot export, snapshot import, image load, image remove, addon load, release add, release build, \
+    gitops init, support-bundle";
+
+/// `approve` makes one write that is the same each time. The others change the computer on which the test would run.
+const NOT_INTERRUPTED: &str = "approve, host setup, trust";
 
 pub fn cases() -> Vec<Case> {
     let case = |(number, row): (usize, Row)| {
@@ -156,7 +159,8 @@ fn no_command_is_forgotten(ctx: &TestContext, command: &str) {
             .unwrap();
     let Some((_, list)) = help.split_once("\nCommands:\n") else {
         let tested = ROWS.iter().map(|row| row.command).chain(instance::COMMANDS);
-        let mut known = tested.chain(READERS.split(", ")).chain(NOT_HERE.split(", "));
+        let mut known =
+            tested.chain([READERS, ELSEWHERE, NOT_INTERRUPTED].into_iter().flat_map(|list| list.split(", ")));
         assert!(
             known.any(|line| format!("{line} ").starts_with(&format!("{command} "))),
             "add `{command}` to this test"
