@@ -20,7 +20,7 @@ spec:
       jsonPath: .spec.clusterRef.name
       name: Cluster
       type: string
-    - description: The ClusterSnapshot to which it returns.
+    - description: The ClusterSnapshot from which the cluster is restored.
       jsonPath: .spec.snapshotRef.name
       name: Snapshot
       type: string
@@ -28,23 +28,23 @@ spec:
       jsonPath: .status.conditions[?(@.type=='Succeeded')].status
       name: Succeeded
       type: string
-    - description: One word for the state, for display only.
+    - description: A one-word summary of the state, for display only.
       jsonPath: .status.phase
       name: Phase
       type: string
-    - description: The ClusterSnapshot with the state before the restore.
+    - description: The ClusterSnapshot of the state before the restore.
       jsonPath: .status.undoSnapshot
       name: Undo
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: The reason of the condition Succeeded.
+    - description: The reason of the Succeeded condition.
       jsonPath: .status.conditions[?(@.type=='Succeeded')].reason
       name: Reason
       priority: 1
       type: string
-    - description: What was found and what to do.
+    - description: A message that explains the state and what to do.
       jsonPath: .status.conditions[?(@.type=='Succeeded')].message
       name: Message
       priority: 1
@@ -53,13 +53,13 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          The return of a DevCluster to a ClusterSnapshot. It first takes a snapshot of
-          the present.
+          A request to restore a DevCluster from a ClusterSnapshot. The operator first
+          takes a snapshot of the current state, so that the restore can be undone.
         properties:
           spec:
             description: |-
-              Makes a cluster what it was in a snapshot, once. It first takes a snapshot of the present, so that it can be undone. If you delete
-              it before the machines are replaced, the cluster stays as it is.
+              Restores a cluster from a snapshot, once. The operator first takes an undo snapshot of the current state. If you
+              delete this object before the machines are replaced, the cluster is not changed.
             properties:
               clusterRef:
                 description: The `DevCluster` to restore, in the same namespace.
@@ -74,16 +74,19 @@ spec:
                 type: object
               replaceKeys:
                 description: |-
-                  If true, the snapshot can also be of a deleted cluster that had the same name. The cluster then gets that one's certificate
-                  authorities and keys, so its present kubeconfigs and tokens stop working, and the old ones work again.
+                  If true, the snapshot can also come from a deleted cluster that had the same name. The cluster then takes over
+                  the certificate authorities and keys of the deleted cluster, so its current kubeconfigs and tokens stop working,
+                  and the old ones work again.
                 type: boolean
               skipUndoSnapshot:
                 description: |-
-                  If true, no snapshot of the present is taken, and all that the cluster has written since the snapshot is lost. Use it if the
-                  host has no space for another snapshot.
+                  If true, the operator takes no undo snapshot of the current state, and everything that the cluster has written
+                  since the snapshot is lost. Use this if the host has no space for another snapshot.
                 type: boolean
               snapshotRef:
-                description: "A `ClusterSnapshot` in the same namespace: of this cluster, or of one with the same keys, such as the source of a clone."
+                description: |-
+                  The `ClusterSnapshot` to restore, in the same namespace. It must be a snapshot of this cluster, or of a cluster
+                  with the same keys, such as the source of a clone.
                 properties:
                   name:
                     description: The name of the object.
@@ -165,14 +168,14 @@ spec:
                 type: integer
               phase:
                 description: >-
-                  One word for the state of the restore, for display only. Use the conditions in
-                  scripts.
+                  A one-word summary of the state of the restore, for display only. Use the
+                  conditions in scripts.
                 nullable: true
                 type: string
               reserved:
-                description: >-
-                  The share of the host that the machines of the snapshot need. No other cluster
-                  gets it while the restore runs.
+                description: |-
+                  The resources of the host that are reserved for the machines of the snapshot. No other cluster can use them
+                  while the restore runs.
                 nullable: true
                 properties:
                   diskBytes:
@@ -194,7 +197,7 @@ spec:
                 type: string
               undoSnapshot:
                 description: >-
-                  The `ClusterSnapshot` with the state before the restore. It stays until you
+                  The `ClusterSnapshot` of the state before the restore. It is kept until you
                   delete it.
                 nullable: true
                 type: string

@@ -20,7 +20,7 @@ spec:
       jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: Ready
       type: string
-    - description: One word for the state, for display only.
+    - description: A one-word summary of the state, for display only.
       jsonPath: .status.phase
       name: Phase
       type: string
@@ -45,12 +45,12 @@ spec:
       name: Endpoint
       priority: 1
       type: string
-    - description: The reason of the condition Ready.
+    - description: The reason of the Ready condition.
       jsonPath: .status.conditions[?(@.type=='Ready')].reason
       name: Reason
       priority: 1
       type: string
-    - description: What was found and what to do.
+    - description: A message that explains the state and what to do.
       jsonPath: .status.conditions[?(@.type=='Ready')].message
       name: Message
       priority: 1
@@ -88,19 +88,20 @@ spec:
                         rule: self.matches(r'^(oci|https?)://[-A-Za-z0-9._~%/:@+]+$')
                     manifest:
                       description: |-
-                        Objects to install instead of a chart: YAML documents, or the `https://` or `http://` URL of a file with them. Helm
-                        installs them unchanged, and removes those that a later manifest no longer has.
+                        Objects to install instead of a chart: YAML documents, or the `https://` or `http://` URL of a file that
+                        contains them. Helm installs the objects unchanged, and deletes an object when you remove it from the manifest.
                       maxLength: 32000
                       minLength: 1
                       nullable: true
                       type: string
                     name:
                       description: |-
-                        The name of the Helm release. Without `chart` and `manifest`, it selects one of the charts that Seedbed provides:
-                        `cert-manager` for certificates and `longhorn` for replicated volumes, which both need the internet,
-                        `kube-network-policies` to enforce NetworkPolicies with `cni.type: Bridge`, `local-path-provisioner` for volumes on
-                        the nodes' disks, `metallb` for Services of type `LoadBalancer`, `metrics-server` for `kubectl top` and autoscalers, or
-                        `traefik` for Ingresses and Gateway routes, which needs a provider of load balancers.
+                        The name of the Helm release. If neither `chart` nor `manifest` is set, the name selects a built-in add-on:
+                        `cert-manager` issues certificates, and `longhorn` provides replicated volumes; both need internet access.
+                        `kube-network-policies` enforces NetworkPolicies with `cni.type: Bridge`. `local-path-provisioner` provides
+                        volumes on the nodes' disks. `metallb` implements Services of type `LoadBalancer`. `metrics-server` provides
+                        metrics for `kubectl top` and autoscalers. `traefik` serves Ingresses and Gateway routes, and needs a load
+                        balancer implementation such as `metallb`.
                       maxLength: 40
                       minLength: 1
                       type: string
@@ -111,8 +112,8 @@ spec:
                         rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                     namespace:
                       description: |-
-                        The namespace of the Helm release. If unset, it is the add-on's name. A change uninstalls the release and installs
-                        it again.
+                        The namespace of the Helm release. If unset, the add-on's name is used. Changing the namespace uninstalls the
+                        Helm release and installs it again.
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -127,14 +128,14 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     version:
-                      description: >-
-                        The version of a chart with an `oci://` URL. If unset, it is the latest when
-                        the add-on is installed.
+                      description: |-
+                        The version of a chart with an `oci://` URL. If unset, the latest version at the time of the installation is
+                        used.
                       maxLength: 64
                       nullable: true
                       type: string
                       x-kubernetes-validations:
-                      - message: must be one version of the chart and no range, such as 1.2.3
+                      - message: must be an exact chart version instead of a range, such as 1.2.3
                         rule: self.matches(r'^[A-Za-z0-9][-A-Za-z0-9.+]*$')
                   required:
                   - name
@@ -147,11 +148,11 @@ spec:
                       self.name == 'longhorn' || has(self.chart) || has(self.manifest) || self.name
                       in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb',
                       'metrics-server', 'traefik']
-                  - message: "version needs chart: the charts that have only a name have one version"
+                  - message: "version requires chart: the built-in add-ons have a fixed version"
                     rule: "!has(self.version) || has(self.chart)"
-                  - message: "version needs a chart with an oci:// URL: any other URL names one version of a chart"
+                  - message: "version requires a chart with an oci:// URL: any other URL already refers to one version of a chart"
                     rule: "!has(self.version) || !has(self.chart) || self.chart.startsWith('oci://')"
-                  - message: "a manifest has neither chart nor values: remove them, or remove manifest"
+                  - message: "manifest cannot be combined with chart or values: remove them, or remove manifest"
                     rule: "!has(self.manifest) || !has(self.chart) && !has(self.values)"
                 maxItems: 32
                 type: array
@@ -163,13 +164,13 @@ spec:
                 nullable: true
                 properties:
                   admissionPlugins:
-                    description: >-
-                      Admission plugins that are turned on or off. `NodeRestriction` and the API
-                      server's defaults are on.
+                    description: |-
+                      Admission plugins to enable or disable. `NodeRestriction` and the API server's default plugins are enabled
+                      unless you disable them.
                     nullable: true
                     properties:
                       disable:
-                        description: The plugins to turn off.
+                        description: The plugins to disable.
                         items:
                           maxLength: 100
                           minLength: 1
@@ -177,7 +178,7 @@ spec:
                         maxItems: 64
                         type: array
                       enable:
-                        description: The plugins to turn on, such as `AlwaysPullImages`.
+                        description: The plugins to enable, such as `AlwaysPullImages`.
                         items:
                           maxLength: 100
                           minLength: 1
@@ -186,13 +187,13 @@ spec:
                         type: array
                     type: object
                   audit:
-                    description: Turns the audit log on. `kubectl seedbed cluster audit-log` prints it.
+                    description: Enables the audit log. Use `kubectl seedbed cluster audit-log` to print it.
                     nullable: true
                     properties:
                       policy:
                         description: |-
-                          A `Policy` of `audit.k8s.io/v1`, which needs only its `rules`. If unset, the log has the metadata of all requests, except for
-                          probes and leases.
+                          An audit `Policy` (`audit.k8s.io/v1`). Only `rules` is required. If unset, the log records the metadata of all
+                          requests, except for probes and leases.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -204,7 +205,9 @@ spec:
                     properties:
                       keyGeneration:
                         default: 1
-                        description: "Raise it to rotate the key: the operator adds a new one, encrypts all Secrets again, and removes the old one. Defaults to 1."
+                        description: |-
+                          Increase this number to rotate the key: the operator adds a new key, encrypts all Secrets again, and removes the
+                          old one. Defaults to 1.
                         maximum: 2000000000.0
                         minimum: 1.0
                         type: integer
@@ -224,12 +227,14 @@ spec:
                     maxItems: 32
                     type: array
                   oidc:
-                    description: Issuers of `OpenID` Connect whose tokens the API server accepts.
+                    description: The `OpenID` Connect issuers whose tokens the API server accepts.
                     items:
                       description: An issuer of ID tokens.
                       properties:
                         audiences:
-                          description: The client IDs, of which the claim `aud` needs one.
+                          description: >-
+                            The accepted client IDs. The `aud` claim of a token must contain at least one
+                            of them.
                           items:
                             maxLength: 256
                             minLength: 1
@@ -239,39 +244,39 @@ spec:
                           type: array
                         certificateAuthority:
                           description: |-
-                            The authority of the issuer's certificate, in PEM format. If unset, those of the node count, and Seedbed's authority for
-                            Ingresses if the issuer's name ends with `.seedbed.test`.
+                            The CA certificate that verifies the issuer's certificate, in PEM format. If unset, the API server trusts the
+                            CAs of the node, and also Seedbed's ingress CA if the issuer's hostname ends with `.seedbed.test`.
                           maxLength: 16384
                           nullable: true
                           type: string
                         groupsClaim:
-                          description: The claim with the user's groups. If unset, it is `groups`.
+                          description: The claim that contains the user's groups. If unset, `groups` is used.
                           maxLength: 256
                           minLength: 1
                           nullable: true
                           type: string
                         groupsPrefix:
-                          description: The text before the name of each group. If unset, it is `oidc:`.
+                          description: The prefix that is added to the name of each group. If unset, `oidc:` is used.
                           maxLength: 256
                           nullable: true
                           type: string
                         issuerURL:
-                          description: The URL in the claim `iss`.
+                          description: The URL of the issuer. It must match the `iss` claim of a token.
                           maxLength: 1024
                           type: string
                           x-kubernetes-validations:
                           - message: must be a URL that starts with https://, such as https://login.example.com
                             rule: self.startsWith('https://')
                         usernameClaim:
-                          description: The claim with the name of the user. If unset, it is `sub`.
+                          description: The claim that contains the username. If unset, `sub` is used.
                           maxLength: 256
                           minLength: 1
                           nullable: true
                           type: string
                         usernamePrefix:
                           description: |-
-                            The text before that name. If unset, it is the issuer's URL and `#`, or nothing for the claim `email`. `-` means no prefix, as
-                            in the flag `--oidc-username-prefix`.
+                            The prefix that is added to the username. If unset, the prefix is the issuer's URL followed by `#`, or empty if
+                            the claim is `email`. `-` means no prefix, as in the flag `--oidc-username-prefix`.
                           maxLength: 256
                           nullable: true
                           type: string
@@ -287,7 +292,7 @@ spec:
                   runtimeConfig:
                     additionalProperties:
                       type: boolean
-                    description: "API versions that are turned on or off, such as `storage.k8s.io/v1beta1: true`."
+                    description: "API versions to enable or disable, such as `storage.k8s.io/v1beta1: true`."
                     maxProperties: 256
                     type: object
                 type: object
@@ -308,8 +313,8 @@ spec:
                     type: string
                   values:
                     description: |-
-                      The values of the Helm chart of `Flannel`, `Cilium` or `Calico`. They override what Seedbed sets, such as the pod CIDR.
-                      A change updates the pod network. They are at most 120 KiB as JSON.
+                      The values of the Helm chart of `Flannel`, `Cilium` or `Calico`. They override what Seedbed sets, such as the
+                      pod CIDR. A change updates the pod network. The values can be at most 120 KiB as JSON.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
@@ -327,9 +332,7 @@ spec:
                     nullable: true
                     properties:
                       http:
-                        description: >-
-                          The URL of the proxy for registries with `http://`, without a user name and
-                          password.
+                        description: The URL of the proxy for `http://` registries, without a user name and password.
                         maxLength: 1024
                         nullable: true
                         type: string
@@ -341,7 +344,7 @@ spec:
                             self.matches(r'^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$')
                       https:
                         description: >-
-                          The URL of the proxy for registries with `https://`, without a user name and
+                          The URL of the proxy for `https://` registries, without a user name and
                           password.
                         maxLength: 1024
                         nullable: true
@@ -463,8 +466,8 @@ spec:
                 properties:
                   files:
                     description: >-
-                      Files that only the control planes get. A change restarts the components that
-                      read them.
+                      Files that are written only to the control plane nodes. A change restarts the
+                      components that read them.
                     items:
                       description: A file that is written to a node before kubeadm runs.
                       properties:
@@ -475,8 +478,8 @@ spec:
                           type: string
                         contentFrom:
                           description: |-
-                            The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot be a key or
-                            a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
+                            The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot refer to
+                            a private key or a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
                           nullable: true
                           properties:
                             key:
@@ -502,7 +505,7 @@ spec:
                               must be an absolute path without empty parts, . and .., such as
                               /etc/example/a.conf
                             rule: self.matches(r'^(/([^/.\x00][^/\x00]*|\.[^/.\x00][^/\x00]*|\.\.[^/\x00]+))+$')
-                          - message: "belongs to Seedbed, kubeadm or the system, which would replace the file: choose another path"
+                          - message: "this path is managed by Seedbed, kubeadm or the operating system, which would overwrite the file: choose another path"
                             rule: "!self.matches('^(/dev|/proc|/sys|(/var)?/run/seedbed|/etc/seedbed|/var/lib/(containerd|etcd|seedbed))/|^/etc/kubernetes/(((super-)?admin|(bootstrap-)?kubelet|controller-manager|scheduler)[.]conf|manifests/(etcd|kube-(apiserver|controller-manager|scheduler))[.]yaml)$|^/etc/kubernetes/pki/(((front-proxy-|etcd/)?ca|apiserver(-etcd-client|-kubelet-client)?|front-proxy-client|etcd/(server|peer|healthcheck-client))[.](crt|key)|sa[.](key|pub))$|^/etc/keepalived/(keepalived[.]conf|check-api-server)$|^/var/lib/kubelet/(pki/|(instance-)?config[.]yaml$|kubeadm-flags[.]env$)|/([0-9]+-)?seedbed[^/]*$')"
                         permissions:
                           description: The permissions in octal notation. Defaults to `0644`.
@@ -515,7 +518,7 @@ spec:
                       - path
                       type: object
                       x-kubernetes-validations:
-                      - message: a file has either content or contentFrom
+                      - message: exactly one of content and contentFrom must be set
                         rule: has(self.content) != has(self.contentFrom)
                     maxItems: 64
                     type: array
@@ -611,10 +614,10 @@ spec:
                             string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
                       mounts:
                         description: >-
-                          Directories of the host that the node sees. Snapshots do not contain their
-                          files.
+                          Directories of the host that are mounted on the node. Snapshots do not contain
+                          their files.
                         items:
-                          description: A directory of the host that a node sees.
+                          description: A directory of the host that is mounted on a node.
                           properties:
                             hostPath:
                               description: >-
@@ -638,7 +641,7 @@ spec:
                                   /etc/example/a.conf
                                 rule: >-
                                   self.matches(r'^(/([^/.\x00-\x1f][^/\x00-\x1f]*|\.[^/.\x00-\x1f][^/\x00-\x1f]*|\.\.[^/\x00-\x1f]+))+$')
-                              - message: "belongs to the node, which needs or cleans it: choose another directory, such as /src"
+                              - message: "the node itself uses or cleans up this directory: choose another directory, such as /src"
                                 rule: "!self.matches('^/(etc(/kubernetes)?|opt|usr(/local)?|var(/lib|/log)?)$|^/(dev|proc|sys|(var/)?run|(usr/(local/)?)?(s?bin|lib|lib64)|opt/cni|(var/)?tmp|etc/(seedbed|systemd|kubernetes/(pki|manifests|tmp))|var/lib/(containerd|etcd|kubelet|seedbed))(/|$)')"
                             readOnly:
                               description: If true, pods cannot change the directory.
@@ -676,8 +679,8 @@ spec:
                         self.all(key,
                         key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                     - message: >-
-                        kubernetes.io/arch, kubernetes.io/hostname and kubernetes.io/os belong to the
-                        kubelet, which would set them again
+                        kubernetes.io/arch, kubernetes.io/hostname and kubernetes.io/os are set by the
+                        kubelet and cannot be overridden
                       rule: >-
                         self.all(key, !(key in ['kubernetes.io/arch', 'kubernetes.io/hostname',
                         'kubernetes.io/os']))
@@ -729,9 +732,10 @@ spec:
                     x-kubernetes-list-type: map
                   recoverFrom:
                     description: |-
-                      The control plane machine from whose data etcd is rebuilt after it lost its quorum for good, such as `demo-cp-0`. The
-                      operator replaces all other control plane machines. Writes that had not reached this machine are lost. The field acts
-                      once, and only if etcd has no quorum when you set it. For another recovery, remove it and set it again.
+                      The control plane machine from whose data etcd is rebuilt after a permanent loss of quorum, such as `demo-cp-0`.
+                      The operator replaces all other control plane machines. Writes that had not reached this machine are lost. The
+                      field takes effect once, and only if etcd has no quorum when you set it. For another recovery, remove it and set
+                      it again.
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -747,18 +751,20 @@ spec:
                 x-kubernetes-validations:
                 - message: "controlPlane.replicas must be 1, 3 or 5: etcd needs a majority, and an even number tolerates no more failures"
                   rule: self.replicas in [1, 3, 5]
-                - message: "controlPlane.machine.cpus must be at least 2: kubeadm refuses less"
+                - message: "controlPlane.machine.cpus must be at least 2: this is the minimum that kubeadm requires"
                   rule: self.machine.cpus >= 2
-                - message: "controlPlane.machine.memory must be at least 1700Mi: kubeadm refuses less"
+                - message: "controlPlane.machine.memory must be at least 1700Mi: this is the minimum that kubeadm requires"
                   rule: "!string(self.machine.memory).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') || !quantity(string(self.machine.memory)).isLessThan(quantity('1700Mi'))"
                 - message: "controlPlane.machine.disk must be at least 8Gi: the guest image alone takes 6Gi"
                   rule: "!string(self.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') || !quantity(string(self.machine.disk)).isLessThan(quantity('8Gi'))"
               controlPlaneEndpoint:
                 description: |-
-                  The DNS name or IPv4 address at which nodes and users reach the API server, without a port (which is 6443). If unset,
-                  this is the second address of the node CIDR, which moves to another control plane if its machine fails. A name leads
-                  there: the DNS server of the cluster's network has a record for it, and others need one. An address has to be that of a
-                  load balancer that forwards connections there. No other cluster may have the same endpoint.
+                  The DNS name or IPv4 address at which nodes and users reach the API server, without a port (the port is always
+                  6443). If unset, the endpoint is a virtual IP address: the second address of the node CIDR, which moves to
+                  another control plane node if its machine fails. A DNS name must resolve to that virtual IP address. The DNS
+                  server of the cluster's network has such a record, and you must add one to any other DNS server that clients
+                  use. An IP address must belong to a load balancer that forwards connections to the virtual IP address. No other
+                  cluster may have the same endpoint.
                 maxLength: 253
                 type: string
                 x-kubernetes-validations:
@@ -780,8 +786,9 @@ spec:
                 type: string
               expireAfter:
                 description: |-
-                  The age at which the operator deletes the cluster with its data, such as `8h`. It warns a quarter of this time before, but
-                  at most an hour. If unset, the cluster does not expire.
+                  The age at which the operator deletes the cluster with its data, such as `8h`. The operator emits a warning one
+                  hour before the deletion, or, if the duration is under four hours, when a quarter of it is left. If unset, the
+                  cluster does not expire.
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
@@ -794,9 +801,9 @@ spec:
                 maxProperties: 256
                 type: object
               files:
-                description: >-
-                  Files that are written to every node before kubeadm runs. A change replaces the
-                  workers, and updates the control planes.
+                description: |-
+                  Files that are written to every node before kubeadm runs. A change replaces the workers, and updates the control
+                  plane nodes.
                 items:
                   description: A file that is written to a node before kubeadm runs.
                   properties:
@@ -807,8 +814,8 @@ spec:
                       type: string
                     contentFrom:
                       description: |-
-                        The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot be a key or
-                        a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
+                        The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot refer to
+                        a private key or a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
                       nullable: true
                       properties:
                         key:
@@ -834,7 +841,7 @@ spec:
                           must be an absolute path without empty parts, . and .., such as
                           /etc/example/a.conf
                         rule: self.matches(r'^(/([^/.\x00][^/\x00]*|\.[^/.\x00][^/\x00]*|\.\.[^/\x00]+))+$')
-                      - message: "belongs to Seedbed, kubeadm or the system, which would replace the file: choose another path"
+                      - message: "this path is managed by Seedbed, kubeadm or the operating system, which would overwrite the file: choose another path"
                         rule: "!self.matches('^(/dev|/proc|/sys|(/var)?/run/seedbed|/etc/seedbed|/var/lib/(containerd|etcd|seedbed))/|^/etc/kubernetes/(((super-)?admin|(bootstrap-)?kubelet|controller-manager|scheduler)[.]conf|manifests/(etcd|kube-(apiserver|controller-manager|scheduler))[.]yaml)$|^/etc/kubernetes/pki/(((front-proxy-|etcd/)?ca|apiserver(-etcd-client|-kubelet-client)?|front-proxy-client|etcd/(server|peer|healthcheck-client))[.](crt|key)|sa[.](key|pub))$|^/etc/keepalived/(keepalived[.]conf|check-api-server)$|^/var/lib/kubelet/(pki/|(instance-)?config[.]yaml$|kubeadm-flags[.]env$)|/([0-9]+-)?seedbed[^/]*$')"
                     permissions:
                       description: The permissions in octal notation. Defaults to `0644`.
@@ -847,7 +854,7 @@ spec:
                   - path
                   type: object
                   x-kubernetes-validations:
-                  - message: a file has either content or contentFrom
+                  - message: exactly one of content and contentFrom must be set
                     rule: has(self.content) != has(self.contentFrom)
                 maxItems: 64
                 type: array
@@ -860,7 +867,7 @@ spec:
                 properties:
                   expireAfter:
                     description: >-
-                      How long such a snapshot is kept, such as `168h`. If unset, it is kept for 72
+                      How long a final snapshot is kept, such as `168h`. If unset, it is kept for 72
                       hours.
                     maxLength: 32
                     type: string
@@ -869,34 +876,34 @@ spec:
                       rule: self.matches('^([0-9]{1,6}[smh]){1,3}$') && duration(self) >= duration('1m')
                 type: object
               hibernation:
-                description: Times at which the cluster hibernates although `powerState` is `Running`.
+                description: >-
+                  Schedules during which the cluster hibernates, even though `powerState` is
+                  `Running`.
                 nullable: true
                 properties:
                   schedules:
                     description: |-
-                      The cluster hibernates from each start of one of these schedules until its next end. A start has no effect if the cluster was
-                      created after it, or if the annotation `seedbed.dev/woken-at` has a later time.
+                      The cluster hibernates from each `start` of a schedule until the next `end` of that schedule. A start is ignored
+                      if the cluster was created after it, or if the annotation `seedbed.dev/woken-at` contains a later time.
                     items:
-                      description: A time that comes again, such as each night.
+                      description: A recurring period, such as every night.
                       properties:
                         end:
                           description: When the cluster is started again, such as `0 7 * * mon-fri`.
                           maxLength: 128
                           type: string
                           x-kubernetes-validations:
-                          - message: must have the five fields of cron, such as '0 7 * * mon-fri'
+                          - message: must be a cron expression with five fields, such as '0 7 * * mon-fri'
                             rule: self.matches('^[^ ]+( +[^ ]+){4}$')
                         start:
-                          description: >-
-                            When the cluster is shut down, in the format of cron, such as `0 20 * *
-                            mon-fri`.
+                          description: When the cluster is shut down, as a cron expression, such as `0 20 * * mon-fri`.
                           maxLength: 128
                           type: string
                           x-kubernetes-validations:
-                          - message: must have the five fields of cron, such as '0 20 * * mon-fri'
+                          - message: must be a cron expression with five fields, such as '0 20 * * mon-fri'
                             rule: self.matches('^[^ ]+( +[^ ]+){4}$')
                         timeZone:
-                          description: The time zone of both, such as `Europe/Berlin` or `UTC`.
+                          description: The time zone of `start` and `end`, such as `Europe/Berlin` or `UTC`.
                           maxLength: 64
                           minLength: 1
                           type: string
@@ -911,11 +918,11 @@ spec:
                 - schedules
                 type: object
               hostAliases:
-                description: >-
-                  Names that nodes and pods resolve, besides `host.seedbed.internal`. Changes
-                  apply to the running cluster.
+                description: |-
+                  Hostnames that nodes and pods can resolve, in addition to `host.seedbed.internal`. Changes apply to the running
+                  cluster.
                 items:
-                  description: Names of one address.
+                  description: Hostnames that resolve to one IP address.
                   properties:
                     hostnames:
                       description: The names, such as `db.example.com`.
@@ -930,7 +937,9 @@ spec:
                       minItems: 1
                       type: array
                     ip:
-                      description: The IPv4 address. If unset, it is that of `host.seedbed.internal`.
+                      description: >-
+                        The IPv4 address. If unset, the hostnames resolve to the address of
+                        `host.seedbed.internal`.
                       maxLength: 45
                       nullable: true
                       type: string
@@ -957,9 +966,9 @@ spec:
                 - name
                 type: object
               hostSelector:
-                description: >-
-                  Limits the hosts from which the operator chooses, by their labels. A cluster
-                  stays on its host.
+                description: |-
+                  A label selector that limits the hosts from which the operator chooses. Once placed, a cluster never moves to
+                  another host.
                 nullable: true
                 properties:
                   matchExpressions:
@@ -992,7 +1001,7 @@ spec:
                       - operator
                       type: object
                       x-kubernetes-validations:
-                      - message: "In and NotIn need values, and Exists and DoesNotExist take none, such as {key: team, operator: In, values: [web]}"
+                      - message: "values must be set for In and NotIn, and must be empty for Exists and DoesNotExist, such as {key: team, operator: In, values: [web]}"
                         rule: >-
                           (has(self.values) && size(self.values) > 0) == (self.operator in ['In',
                           'NotIn'])
@@ -1007,7 +1016,7 @@ spec:
                           must be empty, or letters, digits, -, _ and . that start and end with a letter
                           or digit, such as web-1
                         rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
-                    description: Labels that the object has to have, with these values.
+                    description: Labels that the object must have, with these values.
                     maxProperties: 64
                     type: object
                 type: object
@@ -1068,8 +1077,9 @@ spec:
                       rule: "type(self) == int ? self >= 0 && self <= 200 : self.matches('^([0-9]|[1-9][0-9]|100)%$')"
                   nodeNotReadySeconds:
                     description: |-
-                      How long the machine can run without a Ready node, in seconds. A node that boots needs up to a minute, or several on an
-                      emulated machine. The time starts again after an outage of the cluster's API or a restart of the operator.
+                      How long the machine can run without a Ready node, in seconds. A node that boots needs up to a minute, or
+                      several on an emulated machine. The timer restarts after an outage of the cluster's API or a restart of the
+                      operator.
                     format: int64
                     maximum: 86400.0
                     minimum: 60.0
@@ -1102,7 +1112,7 @@ spec:
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: "must be an IPv4 range whose address is the first of it, such as 10.64.7.0/24 (IPv4 only: IPv6 and dual-stack are not supported)"
+                    - message: "must be an IPv4 range in CIDR notation that starts at its network address, such as 10.64.7.0/24 (IPv4 only: IPv6 and dual-stack are not supported)"
                       rule: >-
                         isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) ==
                         cidr(self).masked()
@@ -1110,8 +1120,9 @@ spec:
                       rule: "!isCIDR(self) || !cidr(self).containsCIDR('0.0.0.0/8') && !cidr('0.0.0.0/8').containsCIDR(self) && !cidr(self).containsCIDR('127.0.0.1/32') && !cidr('127.0.0.1/32').containsCIDR(self) && !cidr(self).containsCIDR('169.254.0.0/16') && !cidr('169.254.0.0/16').containsCIDR(self) && !cidr(self).containsCIDR('224.0.0.0/3') && !cidr('224.0.0.0/3').containsCIDR(self)"
                   peers:
                     description: |-
-                      Other clusters on the same host. Two that name each other reach each other's API server, nodes and load balancers, and
-                      their pods if the pod CIDRs do not overlap. Changes apply to the running clusters.
+                      Other clusters on the same host to connect this cluster to. If two clusters list each other, each can reach the
+                      other's API server, nodes and load balancers, and also its pods if the pod CIDRs do not overlap. Changes apply
+                      to the running clusters.
                     items:
                       description: Another `DevCluster` on the same host.
                       properties:
@@ -1121,7 +1132,7 @@ spec:
                           minLength: 1
                           type: string
                         namespace:
-                          description: Its namespace. If unset, it is that of this cluster.
+                          description: The namespace of the cluster. If unset, the namespace of this cluster is used.
                           maxLength: 63
                           minLength: 1
                           nullable: true
@@ -1139,7 +1150,7 @@ spec:
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
-                    - message: "must be an IPv4 range whose address is the first of it, such as 10.244.0.0/16 (IPv4 only: IPv6 and dual-stack are not supported)"
+                    - message: "must be an IPv4 range in CIDR notation that starts at its network address, such as 10.244.0.0/16 (IPv4 only: IPv6 and dual-stack are not supported)"
                       rule: >-
                         isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) ==
                         cidr(self).masked()
@@ -1151,7 +1162,7 @@ spec:
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
-                    - message: "must be an IPv4 range whose address is the first of it, such as 10.96.0.0/16 (IPv4 only: IPv6 and dual-stack are not supported)"
+                    - message: "must be an IPv4 range in CIDR notation that starts at its network address, such as 10.96.0.0/16 (IPv4 only: IPv6 and dual-stack are not supported)"
                       rule: >-
                         isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) ==
                         cidr(self).masked()
@@ -1180,15 +1191,16 @@ spec:
                 type: boolean
               ports:
                 description: |-
-                  TCP ports of the cluster that are published on the user's computer. An instance does that by itself; with another seed
-                  cluster, `kubectl seedbed cluster forward` does. Changes apply at once.
+                  TCP ports of the cluster that are published on your computer. An instance started with `kubectl seedbed up`
+                  publishes them automatically; with any other seed cluster, run `kubectl seedbed cluster forward`. Changes apply
+                  immediately.
                 items:
-                  description: A port of the computer that leads into a cluster.
+                  description: A port on your computer that is forwarded into a cluster.
                   properties:
                     address:
-                      description: >-
-                        The IP address of the computer that gets the port. If unset, it is `127.0.0.1`.
-                        With `0.0.0.0`, other computers reach the port.
+                      description: |-
+                        The IP address on your computer to listen on. If unset, `127.0.0.1` is used. With `0.0.0.0`, other computers can
+                        reach the port.
                       maxLength: 45
                       nullable: true
                       type: string
@@ -1196,23 +1208,24 @@ spec:
                       - message: must be an IP address, such as 127.0.0.1 or 0.0.0.0
                         rule: isIP(self)
                     hostPort:
-                      description: The port on the computer.
+                      description: The port on your computer.
                       format: int32
                       maximum: 65535.0
                       minimum: 1.0
                       type: integer
                     port:
                       description: |-
-                        The port of a Service of type `LoadBalancer`, or else one on which a node accepts connections, such as a `nodePort` or the
-                        `hostPort` of a pod.
+                        The port in the cluster: a port of a Service of type `LoadBalancer`, or otherwise a port on which a node accepts
+                        connections, such as a `nodePort` or the `hostPort` of a pod.
                       format: int32
                       maximum: 65535.0
                       minimum: 1.0
                       type: integer
                     service:
                       description: |-
-                        The Service that gets the connections. It has the type `LoadBalancer` or `NodePort`, and `port` is one of its ports. If unset,
-                        the first Service or pod that has the port gets them, for as long as it has the port.
+                        The Service to forward connections to. It must have the type `LoadBalancer` or `NodePort`, and `port` must be
+                        one of its ports. If unset, connections go to the first Service or pod that exposes the port, for as long as it
+                        does.
                       nullable: true
                       properties:
                         name:
@@ -1226,7 +1239,7 @@ spec:
                               with a letter or digit, such as web-1
                             rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                         namespace:
-                          description: Its namespace in the child cluster. If unset, it is `default`.
+                          description: The namespace of the Service in the child cluster. If unset, `default` is used.
                           maxLength: 63
                           minLength: 1
                           nullable: true
@@ -1259,7 +1272,7 @@ spec:
                 maxItems: 64
                 type: array
               powerState:
-                description: Whether a cluster is to run.
+                description: The desired power state of a cluster.
                 enum:
                 - Running
                 - Hibernated
@@ -1277,10 +1290,10 @@ spec:
                 type: array
               releaseRef:
                 description: |-
-                  The `KubernetesRelease` from which new machines of `version` are created, and which an upgrade to
-                  `version` uses. Its version must be `version`, so change both together. If unset, and for all other
-                  versions, the operator uses the oldest release with that version and the host's architecture, or the
-                  first by name if several have the same age. Existing machines keep their release.
+                  The `KubernetesRelease` from which new machines with `version` are created, and which an upgrade to `version`
+                  uses. The release must have that version, so change both fields together. If unset, and for all other versions,
+                  the operator uses the oldest release that has the version and the host's architecture; among releases of the
+                  same age, it uses the first by name. Existing machines keep their release.
                 nullable: true
                 properties:
                   name:
@@ -1293,8 +1306,9 @@ spec:
                 type: object
               source:
                 description: |-
-                  Makes the cluster a clone: it starts with the control planes, the keys and the data of a snapshot, in its own network. Its
-                  immutable settings must be those of the snapshot, except for `network.nodeCIDR` and `controlPlaneEndpoint`.
+                  Makes the cluster a clone: it starts with the control plane nodes, the keys and the data of a snapshot, in its
+                  own network. Its immutable settings must match those of the snapshot, except for `network.nodeCIDR` and
+                  `controlPlaneEndpoint`.
                 nullable: true
                 properties:
                   snapshotRef:
@@ -1336,9 +1350,9 @@ spec:
               upgrade:
                 default:
                   approval: Automatic
-                description: >-
-                  How the upgrades that a change of `version` starts are approved, and whether
-                  upgrades keep a snapshot.
+                description: |-
+                  Settings for the upgrades that start when you change `version`: how they are approved, and whether upgrades take
+                  a snapshot first.
                 properties:
                   approval:
                     default: Automatic
@@ -1361,11 +1375,13 @@ spec:
                       rule: self.matches(r'^v1\.[0-9]{1,3}\.[0-9]{1,3}$')
                   keepSnapshot:
                     description: >-
-                      If true, each upgrade of the cluster first takes a `ClusterSnapshot`, which
-                      stays until you delete it.
+                      If true, each upgrade of the cluster first takes a `ClusterSnapshot`, which is
+                      kept until you delete it.
                     type: boolean
                   soak:
-                    description: "`spec.soak` of the next upgrades that the operator creates. If unset, it is `5m` for a new version, and `1m` for new settings."
+                    description: |-
+                      The `spec.soak` of future upgrades that the operator creates: how long the new control plane is monitored before
+                      the commit. If unset, it is `5m` for a new version, and `1m` for new settings.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
@@ -1380,9 +1396,9 @@ spec:
               upgradeHistoryLimit:
                 default: 5
                 description: |-
-                  How many completed upgrades are kept, of those that a change of `version` started. The last upgrade
-                  that failed or was cancelled is also kept as long as it explains why the cluster does not run
-                  `version`. Upgrades that a user created are never deleted. Defaults to 5.
+                  How many completed upgrades to keep, among those that the operator created for a change of `version`. The last
+                  upgrade that failed or was canceled is also kept as long as it explains why the cluster does not run `version`.
+                  Upgrades that a user created are never deleted. Defaults to 5.
                 format: int32
                 maximum: 100.0
                 minimum: 0.0
@@ -1400,13 +1416,11 @@ spec:
             - version
             type: object
             x-kubernetes-validations:
-            - message: >-
-                set either hostRef, which names the host, or hostSelector, with which the
-                operator chooses one
+            - message: "hostRef and hostSelector cannot both be set: use hostRef to name a host, or hostSelector to let the operator choose one"
               rule: "!has(self.hostSelector) || !has(self.hostRef)"
             - message: network.nodeCIDR and network.podCIDR overlap
               rule: "!has(self.network.nodeCIDR) || !cidr(self.network.nodeCIDR).containsCIDR(self.network.podCIDR) && !cidr(self.network.podCIDR).containsCIDR(self.network.nodeCIDR)"
-            - message: "addons contains the pod network that cni.type installs: remove it from addons, or set cni.type to None"
+            - message: "addons contains the CNI plugin that cni.type already installs: remove it from addons, or set cni.type to None"
               rule: "!(self.cni.type in ['Flannel', 'Cilium', 'Calico']) || !has(self.addons) || !self.addons.exists(a, a.name == self.cni.type.lowerAscii())"
           status:
             default:
@@ -1415,9 +1429,9 @@ spec:
             nullable: true
             properties:
               appliedSettings:
-                description: >-
-                  The settings that the control plane runs with. They follow the spec when a
-                  `ClusterUpgrade` is done.
+                description: |-
+                  The settings that the control plane runs with. They are updated to match the spec when a `ClusterUpgrade`
+                  completes.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               conditions:
@@ -1473,8 +1487,8 @@ spec:
                 x-kubernetes-list-type: map
               controlPlaneEndpoint:
                 description: |-
-                  Address and port of the API server, such as `10.64.0.2:6443`. The address moves to another control plane if its machine
-                  fails. It is replaced by `spec.controlPlaneEndpoint`, if that is set.
+                  Address and port of the API server, such as `10.64.0.2:6443`. The address moves to another control plane node if
+                  its machine fails. If `spec.controlPlaneEndpoint` is set, it is shown instead of that address.
                 nullable: true
                 type: string
               controlPlaneReplicas:
@@ -1520,7 +1534,7 @@ spec:
                 nullable: true
                 type: string
               expiryWarnedAt:
-                description: When the operator warned of that.
+                description: When the operator warned that the cluster is about to expire.
                 format: date-time
                 nullable: true
                 type: string
@@ -1529,11 +1543,11 @@ spec:
                 nullable: true
                 properties:
                   since:
-                    description: When it reached this stage.
+                    description: When the cluster reached this stage.
                     format: date-time
                     type: string
                   stage:
-                    description: "How far the cluster has got. Known values: StoppingWorkers, StoppingControlPlanes, Hibernated, Waking."
+                    description: "The current stage. Known values: StoppingWorkers, StoppingControlPlanes, Hibernated, Waking."
                     maxLength: 63
                     type: string
                 required:
@@ -1599,8 +1613,8 @@ spec:
                 type: integer
               phase:
                 description: >-
-                  One word for the state of the cluster, for display only. Use the conditions in
-                  scripts.
+                  A one-word summary of the state of the cluster, for display only. Use the
+                  conditions in scripts.
                 nullable: true
                 type: string
               readyAt:
@@ -1620,12 +1634,13 @@ spec:
                 type: string
               upgradeTarget:
                 description: |-
-                  The version and the settings that the spec asks for, and since when. An upgrade to them that has failed, was cancelled or was
-                  undone by a restore is not started again until they change.
+                  Identifies the version and the settings that the spec requests, and the generation since which it has requested
+                  them. If an upgrade to them failed, was canceled or was undone by a restore, the operator does not start another
+                  one until they change.
                 nullable: true
                 properties:
                   generation:
-                    description: The generation of the spec in which the operator first saw them.
+                    description: The generation of the spec in which the operator first observed these values.
                     format: int64
                     type: integer
                   id:
@@ -1647,11 +1662,15 @@ spec:
         title: DevCluster
         type: object
         x-kubernetes-validations:
-        - message: "spec.source cannot be added or changed: to return this cluster to a snapshot, create a ClusterRestore"
+        - message: "spec.source cannot be added or changed: to restore this cluster from a snapshot, create a ClusterRestore"
           rule: "!has(self.spec.source) || has(oldSelf.spec.source) && self.spec.source == oldSelf.spec.source"
-        - message: "a DevCluster's name has at most 40 characters: the names of its machines contain it"
+        - message: >-
+            a DevCluster's name must have at most 40 characters, because it is part of the
+            names of its machines
           rule: size(self.metadata.name) <= 40
-        - message: "a DevCluster's name has no dots: the names of its machines contain it"
+        - message: >-
+            a DevCluster's name must not contain dots, because it is part of the names of
+            its machines
           rule: "!self.metadata.name.contains('.')"
         - message: "spec.controlPlane.recoverFrom must name a control plane machine of this cluster: status.controlPlanes lists them"
           rule: "!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')"
@@ -1659,9 +1678,7 @@ spec:
           rule: "!has(self.spec.hostRef) || !has(oldSelf.spec.hostRef) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef"
         - message: "the disks of spec.controlPlane cannot be changed once it is initialized, because they hold the cluster's data: for more space, add a NodePool with larger disks, or create another cluster. Do not force this change, because that deletes the cluster"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || string(self.spec.controlPlane.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self.spec.controlPlane.machine.disk)) == quantity(string(oldSelf.spec.controlPlane.machine.disk)) && has(self.spec.controlPlane.machine.extraDisks) == has(oldSelf.spec.controlPlane.machine.extraDisks) && (!has(self.spec.controlPlane.machine.extraDisks) || size(self.spec.controlPlane.machine.extraDisks) == size(oldSelf.spec.controlPlane.machine.extraDisks) && self.spec.controlPlane.machine.extraDisks.all(a, oldSelf.spec.controlPlane.machine.extraDisks.exists(b, a.name == b.name && string(a.size).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(a.size)) == quantity(string(b.size)))))"
-        - message: >-
-            until the operator has written status.appliedSettings, of spec.controlPlane,
-            only replicas, recoverFrom and localVolumePolicy can be changed
+        - message: "only replicas, recoverFrom and localVolumePolicy in spec.controlPlane can be changed until the operator has written status.appliedSettings: try again in a moment"
           rule: >-
             has(oldSelf.status) && has(oldSelf.status.appliedSettings) ||
             !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized ||
@@ -1675,7 +1692,7 @@ spec:
             string(self.spec.controlPlane.machine.memory).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') &&
             quantity(string(self.spec.controlPlane.machine.memory)) ==
             quantity(string(oldSelf.spec.controlPlane.machine.memory))
-        - message: "spec.network cannot be changed once the control plane is initialized, except for peers: nodes, pods and Services have addresses and names from it, and kubeadm cannot move them"
+        - message: "spec.network cannot be changed once the control plane is initialized, except for peers: nodes, pods and Services already use its addresses and names, and kubeadm cannot change them"
           rule: >-
             has(self.spec.network.podCIDR) == has(oldSelf.spec.network.podCIDR) &&
             (!has(self.spec.network.podCIDR) || self.spec.network.podCIDR ==

@@ -11,16 +11,17 @@ use crate::upgrade_checks::preserve_unknown_fields;
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = ("self.name == 'longhorn' || has(self.chart) || has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']", "name must be cert-manager, kube-network-policies, local-path-provisioner, longhorn, metallb, metrics-server or traefik; for another add-on, set chart or manifest"),
-    validation = ("!has(self.version) || has(self.chart)", "version needs chart: the charts that have only a name have one version"),
-    validation = ("!has(self.version) || !has(self.chart) || self.chart.startsWith('oci://')", "version needs a chart with an oci:// URL: any other URL names one version of a chart"),
-    validation = ("!has(self.manifest) || !has(self.chart) && !has(self.values)", "a manifest has neither chart nor values: remove them, or remove manifest")
+    validation = ("!has(self.version) || has(self.chart)", "version requires chart: the built-in add-ons have a fixed version"),
+    validation = ("!has(self.version) || !has(self.chart) || self.chart.startsWith('oci://')", "version requires a chart with an oci:// URL: any other URL already refers to one version of a chart"),
+    validation = ("!has(self.manifest) || !has(self.chart) && !has(self.values)", "manifest cannot be combined with chart or values: remove them, or remove manifest")
 )]
 pub struct Addon {
-    /// The name of the Helm release. Without `chart` and `manifest`, it selects one of the charts that Seedbed provides:
-    /// `cert-manager` for certificates and `longhorn` for replicated volumes, which both need the internet,
-    /// `kube-network-policies` to enforce NetworkPolicies with `cni.type: Bridge`, `local-path-provisioner` for volumes on
-    /// the nodes' disks, `metallb` for Services of type `LoadBalancer`, `metrics-server` for `kubectl top` and autoscalers, or
-    /// `traefik` for Ingresses and Gateway routes, which needs a provider of load balancers.
+    /// The name of the Helm release. If neither `chart` nor `manifest` is set, the name selects a built-in add-on:
+    /// `cert-manager` issues certificates, and `longhorn` provides replicated volumes; both need internet access.
+    /// `kube-network-policies` enforces NetworkPolicies with `cni.type: Bridge`. `local-path-provisioner` provides
+    /// volumes on the nodes' disks. `metallb` implements Services of type `LoadBalancer`. `metrics-server` provides
+    /// metrics for `kubectl top` and autoscalers. `traefik` serves Ingresses and Gateway routes, and needs a load
+    /// balancer implementation such as `metallb`.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
     /// The URL of any other chart, such as `oci://registry.example/charts/web` or
@@ -28,17 +29,18 @@ pub struct Addon {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024), regex(pattern = r"^(oci|https?)://[-A-Za-z0-9._~%/:@+]+$"))]
     pub chart: Option<String>,
-    /// Objects to install instead of a chart: YAML documents, or the `https://` or `http://` URL of a file with them. Helm
-    /// installs them unchanged, and removes those that a later manifest no longer has.
+    /// Objects to install instead of a chart: YAML documents, or the `https://` or `http://` URL of a file that
+    /// contains them. Helm installs the objects unchanged, and deletes an object when you remove it from the manifest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32000))]
     pub manifest: Option<String>,
-    /// The version of a chart with an `oci://` URL. If unset, it is the latest when the add-on is installed.
+    /// The version of a chart with an `oci://` URL. If unset, the latest version at the time of the installation is
+    /// used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), regex(pattern = r"^[A-Za-z0-9][-A-Za-z0-9.+]*$"))]
     pub version: Option<String>,
-    /// The namespace of the Helm release. If unset, it is the add-on's name. A change uninstalls the release and installs
-    /// it again.
+    /// The namespace of the Helm release. If unset, the add-on's name is used. Changing the namespace uninstalls the
+    /// Helm release and installs it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub namespace: Option<String>,

@@ -17,17 +17,18 @@ pub struct ApiServer {
     #[serde(rename = "extraSANs", default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "cert_sans")]
     pub extra_sans: Vec<String>,
-    /// API versions that are turned on or off, such as `storage.k8s.io/v1beta1: true`.
+    /// API versions to enable or disable, such as `storage.k8s.io/v1beta1: true`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "switches")]
     pub runtime_config: BTreeMap<String, bool>,
-    /// Admission plugins that are turned on or off. `NodeRestriction` and the API server's defaults are on.
+    /// Admission plugins to enable or disable. `NodeRestriction` and the API server's default plugins are enabled
+    /// unless you disable them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admission_plugins: Option<AdmissionPlugins>,
-    /// Turns the audit log on. `kubectl seedbed cluster audit-log` prints it.
+    /// Enables the audit log. Use `kubectl seedbed cluster audit-log` to print it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit: Option<Audit>,
-    /// Issuers of `OpenID` Connect whose tokens the API server accepts.
+    /// The `OpenID` Connect issuers whose tokens the API server accepts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub oidc: Vec<OidcIssuer>,
@@ -39,21 +40,21 @@ pub struct ApiServer {
 /// Changes to the admission plugins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AdmissionPlugins {
-    /// The plugins to turn on, such as `AlwaysPullImages`.
+    /// The plugins to enable, such as `AlwaysPullImages`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 100)))]
     pub enable: Vec<String>,
-    /// The plugins to turn off.
+    /// The plugins to disable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 100)))]
     pub disable: Vec<String>,
 }
 
-/// The audit log. Each control plane keeps its last 300 MB.
+/// The settings of the audit log. Each control plane node keeps the last 300 MB of its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Audit {
-    /// A `Policy` of `audit.k8s.io/v1`, which needs only its `rules`. If unset, the log has the metadata of all requests, except for
-    /// probes and leases.
+    /// An audit `Policy` (`audit.k8s.io/v1`). Only `rules` is required. If unset, the log records the metadata of all
+    /// requests, except for probes and leases.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "preserve_unknown_fields")]
     pub policy: Map<String, Value>,
@@ -63,33 +64,33 @@ pub struct Audit {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OidcIssuer {
-    /// The URL in the claim `iss`.
+    /// The URL of the issuer. It must match the `iss` claim of a token.
     #[serde(rename = "issuerURL")]
     #[x_kube(validation = ("self.startsWith('https://')", "must be a URL that starts with https://, such as https://login.example.com"))]
     #[schemars(length(max = 1024))]
     pub issuer_url: String,
-    /// The client IDs, of which the claim `aud` needs one.
+    /// The accepted client IDs. The `aud` claim of a token must contain at least one of them.
     #[schemars(length(min = 1, max = 16), inner(length(min = 1, max = 256)))]
     pub audiences: Vec<String>,
-    /// The authority of the issuer's certificate, in PEM format. If unset, those of the node count, and Seedbed's authority for
-    /// Ingresses if the issuer's name ends with `.seedbed.test`.
+    /// The CA certificate that verifies the issuer's certificate, in PEM format. If unset, the API server trusts the
+    /// CAs of the node, and also Seedbed's ingress CA if the issuer's hostname ends with `.seedbed.test`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16384))]
     pub certificate_authority: Option<String>,
-    /// The claim with the name of the user. If unset, it is `sub`.
+    /// The claim that contains the username. If unset, `sub` is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub username_claim: Option<String>,
-    /// The text before that name. If unset, it is the issuer's URL and `#`, or nothing for the claim `email`. `-` means no prefix, as
-    /// in the flag `--oidc-username-prefix`.
+    /// The prefix that is added to the username. If unset, the prefix is the issuer's URL followed by `#`, or empty if
+    /// the claim is `email`. `-` means no prefix, as in the flag `--oidc-username-prefix`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub username_prefix: Option<String>,
-    /// The claim with the user's groups. If unset, it is `groups`.
+    /// The claim that contains the user's groups. If unset, `groups` is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub groups_claim: Option<String>,
-    /// The text before the name of each group. If unset, it is `oidc:`.
+    /// The prefix that is added to the name of each group. If unset, `oidc:` is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub groups_prefix: Option<String>,
@@ -99,7 +100,8 @@ pub struct OidcIssuer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EncryptionAtRest {
-    /// Raise it to rotate the key: the operator adds a new one, encrypts all Secrets again, and removes the old one. Defaults to 1.
+    /// Increase this number to rotate the key: the operator adds a new key, encrypts all Secrets again, and removes the
+    /// old one. Defaults to 1.
     #[serde(default = "first_generation")]
     #[schemars(range(min = 1, max = 2_000_000_000))]
     pub key_generation: u32,

@@ -12,7 +12,7 @@ pub(crate) const RESERVED_FOR_MACHINES: [&str; 4] =
 /// evaluate rules for a string that is too long.
 pub(crate) fn is_ipv4(example: &str) -> Rule {
     let message = format!(
-        "must be an IPv4 range whose address is the first of it, such as {example} (IPv4 only: IPv6 and dual-stack are not supported)"
+        "must be an IPv4 range in CIDR notation that starts at its network address, such as {example} (IPv4 only: IPv6 and dual-stack are not supported)"
     );
     Rule::new("isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) == cidr(self).masked()")
         .message(message.as_str())

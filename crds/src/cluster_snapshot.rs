@@ -9,7 +9,8 @@ use crate::common::LocalReference;
 use crate::dev_cluster_rules::same;
 use crate::lifetime;
 
-/// The disks of all machines of a cluster from one moment, with its keys and specs. It stays if the cluster is deleted.
+/// A point-in-time copy of the disks of all machines of a cluster, together with its keys and specs. A snapshot is kept
+/// when its cluster is deleted.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[kube(
     group = "seedbed.dev",
@@ -20,22 +21,22 @@ use crate::lifetime;
     derive = "PartialEq",
     shortname = "csnap",
     category = "seedbed",
-    doc = "The disks of all machines of a DevCluster from one moment, with its keys and specs.",
+    doc = "A point-in-time copy of the disks of all machines of a DevCluster, together with its keys and specs.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".status.cluster", description = "The DevCluster of which the snapshot was taken."),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status", description = "Whether the snapshot can be restored and cloned."),
-    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "One word for the state, for display only."),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "A one-word summary of the state, for display only."),
     printcolumn(name = "Version", type_ = "string", json_path = ".status.version", description = "The Kubernetes version of the cluster."),
     printcolumn(name = "Machines", type_ = "integer", json_path = ".status.machines", description = "The number of machines."),
-    printcolumn(name = "Size", type_ = "string", json_path = ".status.size", description = "The data on the disks."),
+    printcolumn(name = "Size", type_ = "string", json_path = ".status.size", description = "The amount of data on the disks."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Expires", type_ = "string", json_path = ".status.expiresAt", description = "When the operator deletes the snapshot."),
-    printcolumn(name = "Host", type_ = "string", json_path = ".status.host", priority = 1, description = "The host that has the disks."),
-    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
-    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
+    printcolumn(name = "Host", type_ = "string", json_path = ".status.host", priority = 1, description = "The host that stores the disks."),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the Ready condition."),
+    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "A message that explains the state and what to do."),
     validation = Rule::new(same(&["clusterRef", "importHostRef"])).message("the spec of a ClusterSnapshot cannot be changed, except for expireAfter: create another one")
 )]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("has(self.clusterRef) != has(self.importHostRef)", "set clusterRef to the DevCluster of which to take the snapshot, such as {name: demo}, and do not set importHostRef beside it"))]
+#[x_kube(validation = ("has(self.clusterRef) != has(self.importHostRef)", "clusterRef must name the DevCluster to take the snapshot of, such as {name: demo}, and cannot be combined with importHostRef"))]
 pub struct ClusterSnapshotSpec {
     /// The `DevCluster` of which to take the snapshot, in the same namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -43,8 +44,10 @@ pub struct ClusterSnapshotSpec {
     /// The `HypervisorHost` to which `kubectl seedbed snapshot import` uploads the disks. Only that command sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub import_host_ref: Option<LocalReference>,
-    /// How long after it was taken the operator deletes the snapshot, such as `72h`. It warns a quarter of this time before, but at most
-    /// an hour. You can change or remove the field at any time. If unset, the snapshot stays until you delete it.
+    /// The time after which the operator deletes the snapshot, counted from when it was taken, such as `72h`. The
+    /// operator emits a warning one hour before the deletion, or, if the duration is under four hours, when a quarter
+    /// of it is left. You can change or remove the field at any time. If unset, the snapshot is kept until you delete
+    /// it.
     #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "lifetime::serialize")]
     #[schemars(schema_with = "lifetime::schema")]
     pub expire_after: Option<kube::core::Duration>,
@@ -60,10 +63,10 @@ pub struct ClusterSnapshotStatus {
     /// The conditions of the snapshot. `Ready` summarizes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// One word for the state of the snapshot, for display only. Use the conditions in scripts.
+    /// A one-word summary of the state of the snapshot, for display only. Use the conditions in scripts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
-    /// The `HypervisorHost` that has the disks.
+    /// The `HypervisorHost` that stores the disks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
     /// The name of the cluster of which the snapshot was taken.
@@ -78,11 +81,11 @@ pub struct ClusterSnapshotStatus {
     /// The number of machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machines: Option<i32>,
-    /// The data on the disks, such as `3Gi`. It counts against the host's disk in full, even where the snapshot shares it with
-    /// machines or other snapshots.
+    /// The amount of data on the disks, such as `3Gi`. The full amount counts against the host's disk capacity, even if
+    /// the snapshot shares blocks with machines or other snapshots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<String>,
-    /// When the snapshot was complete.
+    /// When the snapshot was completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken_at: Option<Time>,
     /// When the operator deletes the snapshot because of `spec.expireAfter`.
@@ -104,12 +107,12 @@ pub struct ClusterSource {
 /// The workers of a snapshot that a pool starts with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PoolSource {
-    /// The name of a pool in the snapshot that `spec.source` of the cluster names.
+    /// The name of a pool in the snapshot that the cluster's `spec.source` refers to.
     #[schemars(length(min = 1, max = 50))]
     pub pool: String,
 }
 
-/// The machine of a snapshot whose disks a machine starts with, and what the node on these disks keeps.
+/// The machine in a snapshot whose disks this machine starts from, and the identity of the node on those disks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MachineSource {
@@ -136,18 +139,18 @@ pub struct MachineSource {
     pub provider_id: String,
     /// The position of the machine's address in the node CIDR.
     pub address_index: u32,
-    /// The position of the address of the control plane from whose data etcd is rebuilt.
+    /// The position in the node CIDR of the control plane node from whose data etcd is rebuilt.
     pub etcd_address_index: u32,
-    /// The number of control planes in the snapshot.
+    /// The number of control plane nodes in the snapshot.
     pub control_plane_count: u32,
-    /// The node CIDR that the files on the disks name.
+    /// The node CIDR that the configuration files on the disks contain.
     #[serde(rename = "nodeCIDR")]
     #[schemars(length(max = 64))]
     pub node_cidr: String,
-    /// The name or the address of the API server that they name.
+    /// The DNS name or address of the API server that the configuration files on the disks contain.
     #[schemars(length(max = 253))]
     pub endpoint: String,
-    /// The DNS domain that Ingresses name.
+    /// The DNS domain that the Ingresses in the snapshot use.
     #[schemars(length(max = 253))]
     pub ingress_domain: String,
 }

@@ -29,30 +29,31 @@ use crate::upgrade_checks::{SoakBaseline, UpgradeCheck, preserve_unknown_fields}
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name", description = "The DevCluster to upgrade."),
     printcolumn(name = "From", type_ = "string", json_path = ".status.from", description = "The version before the upgrade."),
     printcolumn(name = "To", type_ = "string", json_path = ".spec.version", description = "The version to upgrade to."),
-    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "One word for the state, for display only."),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "A one-word summary of the state, for display only."),
     printcolumn(name = "Step", type_ = "string", json_path = ".status.step", description = "The number of completed steps and of all steps."),
     printcolumn(name = "Rollback", type_ = "string", json_path = ".status.rollbackPossible", description = "Whether the cluster can still be rolled back to the old version."),
     printcolumn(name = "Errors", type_ = "integer", json_path = ".status.errorCount", description = "The number of findings that stop the upgrade.", priority = 1),
     printcolumn(name = "Warnings", type_ = "integer", json_path = ".status.warningCount", description = "The number of findings that do not stop the upgrade.", priority = 1),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Succeeded')].reason", priority = 1, description = "The reason of the condition Succeeded."),
-    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Succeeded')].message", priority = 1, description = "What was found and what to do."),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Succeeded')].reason", priority = 1, description = "The reason of the Succeeded condition."),
+    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Succeeded')].message", priority = 1, description = "A message that explains the state and what to do."),
     validation = Rule::new("self.spec.clusterRef == oldSelf.spec.clusterRef").message("spec.clusterRef cannot be changed: create another ClusterUpgrade"),
     validation = Rule::new("self.spec.version == oldSelf.spec.version").message("spec.version cannot be changed: create another ClusterUpgrade"),
-    validation = Rule::new("!has(self.spec.keepSnapshot) || !self.spec.keepSnapshot || has(oldSelf.spec.keepSnapshot) && oldSelf.spec.keepSnapshot").message("spec.keepSnapshot cannot be set later, because the snapshot is taken first: create another ClusterUpgrade"),
+    validation = Rule::new("!has(self.spec.keepSnapshot) || !self.spec.keepSnapshot || has(oldSelf.spec.keepSnapshot) && oldSelf.spec.keepSnapshot").message("spec.keepSnapshot cannot be set later, because the snapshot is taken when the upgrade starts: create another ClusterUpgrade"),
     validation = Rule::new("self.spec.dryRun == oldSelf.spec.dryRun").message("spec.dryRun cannot be changed: create another ClusterUpgrade")
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = ("!has(self.edit) || self.dryRun", "spec.edit needs dryRun: to apply it, edit the DevCluster"),
-    validation = ("!self.dryRun || !self.cancel", "spec.cancel has nothing to cancel with dryRun: delete the ClusterUpgrade"),
-    validation = ("!has(self.skipPreflight) || !self.skipPreflight.exists(c, c in ['VersionPath', 'Skew', 'Release'])", "VersionPath, Skew and Release cannot be skipped: no upgrade can be carried out against them")
+    validation = ("!has(self.edit) || self.dryRun", "spec.edit requires spec.dryRun: to apply the change, edit the DevCluster"),
+    validation = ("!self.dryRun || !self.cancel", "spec.cancel cannot be combined with spec.dryRun, because a dry run changes nothing: delete the ClusterUpgrade instead"),
+    validation = ("!has(self.skipPreflight) || !self.skipPreflight.exists(c, c in ['VersionPath', 'Skew', 'Release'])", "VersionPath, Skew and Release cannot be skipped: an upgrade cannot succeed if these checks fail")
 )]
 pub struct ClusterUpgradeSpec {
     /// The `DevCluster` to upgrade, in the same namespace.
     pub cluster_ref: LocalReference,
-    /// The Kubernetes version to upgrade to: a newer patch of the cluster's minor version, or any patch of
-    /// the next minor version. With the version that the cluster runs, the upgrade only applies the changed settings of its spec.
+    /// The Kubernetes version to upgrade to: a newer patch of the cluster's minor version, or any patch of the next
+    /// minor version. If this is the version that the cluster already runs, the upgrade only applies the changed
+    /// settings of its spec.
     #[schemars(length(max = 20), regex(pattern = r"^v1\.[0-9]{1,3}\.[0-9]{1,3}$"))]
     pub version: String,
     /// If true, the upgrade is only planned and checked. Neither the cluster nor its host changes.
@@ -62,7 +63,8 @@ pub struct ClusterUpgradeSpec {
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "preserve_unknown_fields")]
     pub edit: Map<String, Value>,
-    /// If true when the upgrade starts, it renews the certificates of the control plane, and applies no changed settings.
+    /// If true when the upgrade starts, the upgrade renews the certificates of the control plane and does not apply
+    /// changed settings.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub renew_certificates: bool,
     /// If true, the upgrade is rolled back to the old version. Has no effect after the step `Commit`.
@@ -90,8 +92,8 @@ pub struct ClusterUpgradeSpec {
     /// If true, the upgrade is approved. It cannot be rolled back after `Commit`.
     #[serde(default)]
     pub approved: bool,
-    /// If true, the upgrade first takes a `ClusterSnapshot`, to which a `ClusterRestore` can return even after `Commit`. The
-    /// snapshot stays until you delete it. `spec.upgrade.keepSnapshot` of the `DevCluster` has the same effect.
+    /// If true, the upgrade first takes a `ClusterSnapshot`, which you can restore even after `Commit`. The snapshot is
+    /// kept until you delete it. `spec.upgrade.keepSnapshot` of the `DevCluster` has the same effect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_snapshot: bool,
     /// Preflight checks whose findings do not stop the upgrade. `status.findings` still lists them, marked as
@@ -112,7 +114,7 @@ pub enum Approval {
     /// No approval is needed: `Commit` starts when the soak time is over.
     #[default]
     Automatic,
-    /// The user approves the upgrade in a spec.
+    /// The upgrade waits until you approve it in the spec of the `ClusterUpgrade` or the `DevCluster`.
     Manual,
 }
 
@@ -122,8 +124,9 @@ pub enum OnFailureAfterCommit {
     /// The failed step is retried, and the upgrade is reported as stalled.
     #[default]
     Stall,
-    /// The snapshot from before the upgrade is restored. All writes to the cluster's API since then are lost. With several
-    /// control planes, this works like `Stall`.
+    /// The etcd backup from before the upgrade is restored; despite the name, no `ClusterSnapshot` is involved. All
+    /// writes to the cluster's API since the backup are lost. With several control plane nodes, this works like
+    /// `Stall`.
     RestoreSnapshot,
 }
 
@@ -151,7 +154,7 @@ open_enum! {
         /// etcd, kube-apiserver, kube-controller-manager and kube-scheduler are Ready on every control plane
         /// machine.
         ControlPlanePods,
-        /// No manifest that the upgrade writes again was edited by hand.
+        /// No static pod manifest that the upgrade overwrites was edited by hand.
         Manifests,
         /// etcd has a leader, no alarm, and free space in its database.
         Etcd,
@@ -168,13 +171,14 @@ open_enum! {
         CoreDNS,
         /// Every webhook that can block requests has a ready endpoint.
         Webhooks,
-        /// The API server accepts an update of every Secret. Only a change of the encryption, which writes all Secrets again, needs that.
+        /// The API server accepts an update of every Secret. This is required only when the encryption changes, because
+        /// all Secrets are then rewritten.
         Secrets,
         /// Every `PodDisruptionBudget` can allow an eviction.
         DisruptionBudgets,
-        /// The host has enough space for the disk snapshots of the control plane machines.
+        /// The host has enough space for the disk checkpoints of the control plane machines.
         HostCapacity,
-        /// The checks in `spec.checks` pass before the upgrade. Jobs are only tried with a dry run.
+        /// The checks in `spec.checks` pass before the upgrade. Jobs are only validated with a server-side dry run.
         Checks,
     }
 }
@@ -189,7 +193,7 @@ pub struct ClusterUpgradeStatus {
     /// The conditions of the upgrade. `Succeeded` summarizes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// One word for the state of the upgrade, for display only. Use the conditions in scripts.
+    /// A one-word summary of the state of the upgrade, for display only. Use the conditions in scripts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
     /// The UID of the cluster on which the upgrade was started. The upgrade never changes another cluster
@@ -280,7 +284,7 @@ pub struct UpgradeStep {
     /// Why the last attempt failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
-    /// Since when the cluster has been unhealthy. Only set while a step monitors the cluster.
+    /// The time at which the cluster became unhealthy. Set only while a step monitors the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unhealthy_since: Option<Time>,
     /// The state of the cluster when its monitoring started, with which later observations are compared.
@@ -293,9 +297,10 @@ open_enum! {
     pub enum UpgradePhase {
         /// Checks the cluster.
         Preflight,
-        /// Restarts a control plane machine with other processors or memory.
+        /// Restarts a control plane machine with a different number of CPUs or amount of memory.
         Resize,
-        /// Takes the snapshots from which the control plane can be restored.
+        /// Takes the etcd backup and the disk checkpoints from which the control plane can be restored. This is not a
+        /// `ClusterSnapshot`.
         Snapshot,
         /// Copies the files and images of the new version to every node.
         Preload,
@@ -311,7 +316,7 @@ open_enum! {
         Nodes,
         /// Replaces kube-proxy and cluster DNS, and updates the cluster's add-ons.
         Addons,
-        /// Writes all Secrets again with the new key, and removes the old key.
+        /// Rewrites all Secrets with the new key, and removes the old key.
         Encryption,
         /// Checks the upgraded cluster.
         Verify,
@@ -370,11 +375,10 @@ pub struct UpgradeRollback {
     pub message: String,
     /// When the rollback started.
     pub since: Time,
-    /// If the snapshot is restored, the time since which writes to the cluster's API are lost.
+    /// If the etcd backup is restored, the time since which writes to the cluster's API are lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writes_lost_since: Option<Time>,
-    /// The names of the machines whose disks were reverted to the time of the snapshot, because the snapshot
-    /// itself was unusable.
+    /// The names of the machines whose disks were reverted to their checkpoints, because the etcd backup was unusable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reverted_disks: Vec<String>,
 }
@@ -409,7 +413,7 @@ pub struct PreflightFinding {
     pub object: String,
     /// The severity of the finding.
     pub severity: PreflightSeverity,
-    /// What was found, what was expected, and what to do.
+    /// A description of the problem, and what to do about it.
     pub message: String,
     /// If true, the finding is ignored because `spec.skipPreflight` contains its check.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -60,7 +60,7 @@ pub struct MachineResources {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub extra_disks: Vec<ExtraDisk>,
-    /// Directories of the host that the node sees. Snapshots do not contain their files.
+    /// Directories of the host that are mounted on the node. Snapshots do not contain their files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub mounts: Vec<Mount>,
@@ -90,7 +90,7 @@ fn default_disk() -> Quantity {
     "20Gi".into()
 }
 
-/// The processors and the memory of a machine.
+/// The CPUs and the memory of a machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MachineSize {
@@ -121,7 +121,8 @@ impl From<&MachineResources> for MachineSize {
 /// Whether the operator may delete a machine that holds a bound volume on its own disks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum LocalVolumePolicy {
-    /// The machine stays when the operator scales down, replaces machines or checks their health. A condition names the claims.
+    /// The operator does not delete the machine when it scales down, rolls out a change or replaces unhealthy machines.
+    /// A condition lists the affected claims.
     #[default]
     Protect,
     /// The machine is deleted like any other, and the data of its volumes is lost.
@@ -185,7 +186,7 @@ impl From<&NodeTaint> for Taint {
 /// A file that is written to a node before kubeadm runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("has(self.content) != has(self.contentFrom)", "a file has either content or contentFrom"))]
+#[x_kube(validation = ("has(self.content) != has(self.contentFrom)", "exactly one of content and contentFrom must be set"))]
 pub struct NodeFile {
     /// The absolute path on the node.
     #[x_kube(validation = is_free_path())]
@@ -202,8 +203,8 @@ pub struct NodeFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 65536))]
     pub content: Option<String>,
-    /// The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot be a key or
-    /// a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
+    /// The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot refer to
+    /// a private key or a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content_from: Option<SecretKeyReference>,
 }
@@ -228,7 +229,7 @@ impl NodeFile {
 /// Returns the rule that a path is not reserved.
 fn is_free_path() -> Rule {
     Rule::new(format!("!self.matches('{}')", NodeFile::reserved_paths())).message(
-        "belongs to Seedbed, kubeadm or the system, which would replace the file: choose another path",
+        "this path is managed by Seedbed, kubeadm or the operating system, which would overwrite the file: choose another path",
     )
 }
 
@@ -332,8 +333,8 @@ open_enum! {
     pub enum TimingProfile {
         /// The defaults of kubeadm.
         Standard,
-        /// Longer leases, election timeouts and probe periods, for hosts that emulate the processors of their
-        /// guests. This differs from production clusters.
+        /// Longer leases, election timeouts and probe periods, for hosts that emulate the CPUs of their guests. This
+        /// differs from production clusters.
         Relaxed,
     }
 }

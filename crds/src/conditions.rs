@@ -35,7 +35,7 @@ conditions! {
     /// Summary: the upgrade or the restore is complete. For a dry run: the upgrade is planned, and the preflight checks
     /// found no errors.
     SUCCEEDED = "Succeeded" on ["ClusterUpgrade", "ClusterRestore"],
-    /// The operator is working on the object, or waits for something.
+    /// The operator is working on the object, or is waiting for something.
     RECONCILING = "Reconciling" on ["DevCluster", "NodePool", "ClusterUpgrade", "ClusterSnapshot", "ClusterRestore", "DevMachine", "HypervisorHost", "KubernetesRelease"],
     /// The operator cannot continue until the user changes something.
     STALLED = "Stalled" on ["DevCluster", "NodePool", "ClusterUpgrade", "ClusterSnapshot", "ClusterRestore", "DevMachine", "HypervisorHost", "KubernetesRelease"],
@@ -43,19 +43,19 @@ conditions! {
     POINT_OF_NO_RETURN_PASSED = "PointOfNoReturnPassed" on ["ClusterUpgrade"],
     /// The Kubernetes version of the cluster differs from `spec.version`.
     VERSION_DRIFT = "VersionDrift" on ["DevCluster"],
-    /// The control plane runs with other settings than the spec has, or its certificates are due for renewal.
+    /// The settings of the control plane differ from the spec, or its certificates are due for renewal.
     SETTINGS_DRIFT = "SettingsDrift" on ["DevCluster"],
     /// False while the cluster's upgrade waits for approval. Otherwise, the cluster does not have this condition.
     UPGRADE_APPROVED = "UpgradeApproved" on ["DevCluster"],
     /// The parts of the spec that the schema cannot validate are valid.
     SPEC_VALID = "SpecValid" on ["DevCluster"],
-    /// The operator has chosen a host for a cluster without `spec.hostRef`. The message says why it left out each other host.
+    /// The operator has chosen a host for a cluster without `spec.hostRef`. The message says why it did not choose each of the other hosts.
     HOST_SELECTED = "HostSelected" on ["DevCluster"],
     /// The host is reachable.
     HOST_REACHABLE = "HostReachable" on ["DevCluster", "HypervisorHost"],
     /// The operator can connect to the nodes on a remote host.
     NODES_REACHABLE = "NodesReachable" on ["HypervisorHost"],
-    /// The storage pool has at least 3 GiB free. With less, machines can soon fail to write, and snapshots are refused below 1 GiB.
+    /// The storage pool has at least 3 GiB free. With less, writes of machines may soon fail. Below 1 GiB, the operator takes no snapshots.
     DISK_SPACE_AVAILABLE = "DiskSpaceAvailable" on ["HypervisorHost"],
     /// The release exists, and all of its files are on the host.
     RELEASE_AVAILABLE = "ReleaseAvailable" on ["DevCluster", "KubernetesRelease"],
@@ -77,7 +77,7 @@ conditions! {
     KERNEL_ISOLATED = "KernelIsolated" on ["DevCluster"],
     /// All add-ons are installed, and their pods are Ready.
     ADDONS_READY = "AddonsReady" on ["DevCluster"],
-    /// Something acts on every object in the cluster. `False` if, for example, an Ingress has no controller.
+    /// The cluster has the controllers and add-ons that its objects need. `False` if, for example, an Ingress has no ingress controller.
     WORKLOADS_SUPPORTED = "WorkloadsSupported" on ["DevCluster"],
     /// The API server can verify the tokens of all issuers in `spec.apiServer.oidc`. Only a cluster with such issuers has the
     /// condition, and `Ready` does not depend on it.
@@ -129,45 +129,45 @@ reasons! {
     /// The object is in the desired state.
     AsExpected => "Nothing to do.",
     /// The operator has not observed the object yet.
-    NotObserved => "Wait. If the reason stays, check that the operator is running and holds its lease.",
+    NotObserved => "Wait. If the reason does not change, check that the operator is running and holds its lease.",
     /// The operator is working on the object.
     Reconciling => "Wait. The message names the step.",
     /// An API server rejects a request of the operator, for example because of an admission webhook, a quota or a missing
     /// permission.
-    RequestRejected => "Change what the API server's answer in the message names. The request is repeated.",
+    RequestRejected => "Fix the cause that the API server's response in the message describes. The operator retries the request.",
     /// `spec.paused` is true, so the operator changes nothing.
     Paused => "Set spec.paused to false to continue.",
-    /// The cluster's machines shut down, because it is to hibernate.
-    Hibernating => "Wait. A guest that does not shut down within two minutes loses its power.",
+    /// The cluster's machines are shutting down for hibernation.
+    Hibernating => "Wait. A guest that does not shut down within two minutes is forced off.",
     /// The cluster's machines are off, because of `spec.powerState` or a schedule.
     Hibernated => "To start them, run kubectl seedbed cluster wake, or set spec.powerState of the DevCluster to Running.",
-    /// The cluster starts after it hibernated.
-    Waking => "Wait. After ten minutes, the condition has the reason of the part that is missing.",
+    /// The cluster is starting after hibernation.
+    Waking => "Wait. If the cluster is not Ready after ten minutes, the reason changes to show what is not ready.",
     /// The disks of the cluster are being copied or imported.
     TakingSnapshot => "Wait.",
-    /// The machine is being deleted, and keeps its disks until the final snapshot of its cluster has them.
+    /// The machine is being deleted, and keeps its disks until they are copied into the final snapshot of its cluster.
     WaitingForFinalSnapshot => "Wait, or correct what the message names. To delete without a snapshot, set spec.deletionPolicy of the DevCluster to Delete.",
     /// The `ClusterSnapshot` that the object names does not exist.
-    SnapshotNotFound => "Correct the name, or import the snapshot. kubectl seedbed snapshot list shows all.",
-    /// The snapshot lacks a volume or its Secret, or does not fit the cluster.
+    SnapshotNotFound => "Correct the name, or import the snapshot. kubectl seedbed snapshot list shows all snapshots.",
+    /// A volume or the Secret of the snapshot is missing, or the snapshot is not compatible with the cluster.
     SnapshotUnusable => "Follow the message, or use another snapshot.",
-    /// A `ClusterRestore` replaces the cluster's machines, or a machine starts from the disks of a snapshot.
+    /// A `ClusterRestore` is replacing the cluster's machines, or a machine is starting from the disks of a snapshot.
     Restoring => "Wait.",
-    /// The cluster was returned to a snapshot. If that has an older version than the spec, no upgrade starts by itself.
+    /// The cluster was restored from a snapshot. If the snapshot has an older version than the spec, the operator does not start an upgrade.
     Restored => "To keep the older version, set spec.version to it. To upgrade again, create a ClusterUpgrade.",
-    /// The restore has ended without a cluster that runs. The message says whether the cluster was changed.
+    /// The restore failed. The message says whether the cluster was changed.
     RestoreFailed => "Correct the cause in the message, and create another ClusterRestore.",
     /// The object is being deleted.
     Deleting => "Wait. The message names what is not deleted yet.",
-    /// The `DevMachine` of the last control plane was deleted. The machine stays until a new one has the cluster's data.
+    /// The `DevMachine` of the last control plane node was deleted. The machine keeps running until a replacement has the cluster's data.
     WaitingForReplacement => "Wait, or follow the message. To delete the cluster with its data, delete the DevCluster.",
     /// The spec contains an invalid value. The message contains the field, the value and what is expected.
     InvalidSpec => "Change the field that the message names.",
     /// A patch of kubeadm's configuration cannot be applied, or the patched document is invalid.
     InvalidPatch => "Correct the patch whose number is in the message.",
-    /// The cluster runs with a setting that is refused for new clusters.
+    /// The cluster runs with a setting that is rejected for new clusters.
     UnsupportedSetting => "Follow the message. If the field cannot be changed, create the cluster again without the setting.",
-    /// A Secret that contains the text of a file does not exist, lacks the key, or holds the keys of a cluster.
+    /// A Secret that contains the text of a file does not exist, does not have the key, or holds the keys of a cluster.
     SecretNotFound => "Create the Secret with that key, or change the reference.",
     /// The `DevCluster` in `spec.clusterRef` does not exist.
     ClusterNotFound => "Create the DevCluster, or delete this object.",
@@ -177,9 +177,9 @@ reasons! {
     HostNotFound => "Create the HypervisorHost, or change spec.hostRef.",
     /// The operator has chosen the host in `status.host`.
     HostSelected => "Nothing to do.",
-    /// No host can take the cluster.
-    NoHostAvailable => "The message has the reason for each host. Remove one of them, or add a host. The cluster is created as soon as it fits.",
-    /// The host takes no new clusters, or none of this namespace.
+    /// No host is available for the cluster.
+    NoHostAvailable => "The message says why each host was ruled out. Fix the cause for one of the hosts, or add a host. The cluster is created as soon as it fits.",
+    /// The host is unschedulable, or does not accept clusters from this namespace.
     HostRefusesCluster => "Reference another host, remove spec.hostRef so that the operator chooses one, or ask the host's administrator.",
     /// The host is unreachable. Its machines may still be running.
     HostUnreachable => "Check that the libvirt daemon of the host is running and that spec.libvirt.uri of the HypervisorHost is correct. For a simulated host, check that seedbed-simulator is running and listens on spec.simulated.socket.",
@@ -221,11 +221,11 @@ reasons! {
     /// The virtual machine is running.
     Running => "Nothing to do.",
     /// The disk of a machine that was a node no longer exists on the host.
-    MachineLost => "Wait: the operator replaces the machine. If it was the only control plane, restore its volume, or delete the DevCluster and create it again.",
+    MachineLost => "Wait: the operator replaces the machine. If it was the only control plane node, restore its volume, or delete the DevCluster and create it again.",
     /// The virtual machine is not running.
     NotRunning => "Wait. The operator starts the machine again. If that fails, the message says why.",
-    /// The guest is shutting down, because a user halts or restarts the machine.
-    ShuttingDown => "Wait. If the guest takes longer than two minutes, the operator cuts its power.",
+    /// The guest is shutting down, because a user is halting or restarting the machine.
+    ShuttingDown => "Wait. If the guest takes longer than two minutes, the operator forces it off.",
     /// A user halted the machine.
     Halted => "To start the machine, set spec.powerState of the DevMachine to Running.",
     /// A user suspended the machine.
@@ -250,18 +250,18 @@ reasons! {
     NodeReady => "Nothing to do.",
     /// The node is not Ready.
     NodeNotReady => "Read the message of the kubelet in the condition's message.",
-    /// The node is short of disk space, memory or process IDs, or its network is not set up, so it takes no new pods.
-    NodeUnderPressure => "Free what the message names, or give the machine more of it.",
+    /// The node is low on disk space, memory or process IDs, or its network is not set up, so no new pods are scheduled on it.
+    NodeUnderPressure => "Free the resource that the message names, or give the machine more of it.",
     /// The API of the child cluster is unreachable, so the state of its nodes is unknown.
     ChildClusterUnreachable => "Check that the control plane machine is running. In the meantime, the operator deletes and replaces nothing.",
     /// The control plane is not initialized yet.
     NotInitialized => "Wait. The DevMachine of the control plane shows the progress.",
-    /// The number of control planes differs from the spec.
-    ScalingControlPlane => "Wait. Control planes are added and removed one at a time, and only while all others are Ready.",
+    /// The number of control plane nodes differs from the spec.
+    ScalingControlPlane => "Wait. Control plane nodes are added and removed one at a time, and only while all others are Ready.",
     /// etcd does not respond, or would lose its quorum without the machine.
-    EtcdUnavailable => "Start the control plane machines that the message names. If their data is lost, follow the condition Ready of the DevCluster.",
-    /// Half of the members of etcd or more do not work, so the cluster's API does not either.
-    EtcdQuorumLost => "Start the control plane machines that the message names. If they cannot come back, set spec.controlPlane.recoverFrom to a machine that is left.",
+    EtcdUnavailable => "Start the control plane machines that the message names. If their data is lost, follow the message of the Ready condition of the DevCluster.",
+    /// At least half of the etcd members are down, so the cluster's API is unavailable.
+    EtcdQuorumLost => "Start the control plane machines that the message names. If they cannot come back, set spec.controlPlane.recoverFrom to one of the remaining machines.",
     /// etcd is being rebuilt from the machine in `spec.controlPlane.recoverFrom`.
     RecoveringEtcd => "Wait. The other control plane machines are powered off, and are replaced when the cluster's API works again.",
     /// etcd cannot be rebuilt from the machine in `spec.controlPlane.recoverFrom`.
@@ -272,10 +272,10 @@ reasons! {
     Initialized => "Nothing to do.",
     /// The API server responds, and the control plane's nodes are Ready.
     ControlPlaneAvailable => "Nothing to do.",
-    /// A control plane machine was created before a change of the commands.
-    ControlPlaneOutdated => "Nothing to do if only workers need the change. Otherwise, with at least three control planes, delete one outdated DevMachine at a time; the operator replaces it.",
-    /// A cluster of `spec.network.peers` does not exist, does not name this one, or is on another host.
-    PeerUnavailable => "Let both clusters name each other, on one host that has spec.connectsPeers.",
+    /// A control plane machine was created before `preKubeadmCommands` or `postKubeadmCommands` changed.
+    ControlPlaneOutdated => "Nothing to do if only workers need the change. Otherwise, with at least three control plane nodes, delete one outdated DevMachine at a time; the operator replaces it.",
+    /// A cluster of `spec.network.peers` does not exist, does not list this cluster as a peer, or is on another host.
+    PeerUnavailable => "List each cluster in spec.network.peers of the other. Both must be on the same host, and that host must have spec.connectsPeers set.",
     /// Some workers are not Ready.
     WorkersNotReady => "Check the DevMachines that the message names.",
     /// All workers are Ready.
@@ -294,10 +294,10 @@ reasons! {
     NetworkPoliciesNotEnforced => "If you need the network policies that the message names, add `kube-network-policies` to `spec.addons`, or create a cluster with another `cni.type`.",
     /// The pod network enforces network policies.
     PluginEnforces => "Nothing to do.",
-    /// The cluster has objects that nothing acts on.
+    /// The cluster has objects that cannot work, for example because a controller or an add-on is missing.
     WorkloadsNotSupported => "Follow the advice that the message has for each object. `kubectl seedbed check` lists all of them at once.",
-    /// The API server cannot get the keys of an OIDC issuer, so it rejects the issuer's tokens.
-    IssuerUnavailable => "Start the issuer, or correct its entry in spec.apiServer.oidc. The API server tries again by itself.",
+    /// The API server cannot fetch the signing keys of an OIDC issuer, so it rejects the issuer's tokens.
+    IssuerUnavailable => "Start the issuer, or correct its entry in spec.apiServer.oidc. The API server retries automatically.",
     /// The user installed the CNI plugin, so it is unknown whether it enforces network policies.
     UserManagedCNI => "Read the documentation of the plugin that you installed.",
     /// The machines are virtual machines, each with its own kernel.
@@ -314,10 +314,10 @@ reasons! {
     AddonFailed => "Read the log of the Job that the message names. Correct the add-on in spec.addons, or delete the Job to try again.",
     /// Machines are being replaced or updated because their template changed.
     RollingOut => "Wait. The message shows the progress.",
-    /// The machine is drained and restarted, because its pool has other `cpus` or `memory`.
+    /// The machine is drained and restarted, because `cpus` or `memory` of its pool changed.
     Resizing => "Wait. The machine keeps its disks.",
     /// The operator would have to delete a machine that holds a bound node-local volume.
-    LocalVolumesProtected => "Move the data and delete the claims that the message names, or revert the change. To give up the data, delete the DevMachine, or set localVolumePolicy to Delete.",
+    LocalVolumesProtected => "Move the data and delete the claims that the message names, or revert the change. To discard the data, delete the DevMachine, or set localVolumePolicy to Delete.",
     /// Machines are being created or deleted to reach the desired number.
     Scaling => "Wait. The message shows the progress.",
     /// The upgrade is planned, and the preflight checks found no errors.
@@ -346,10 +346,10 @@ reasons! {
     Upgraded => "Nothing to do.",
     /// The upgrade failed before `Commit` and is rolled back. The cluster runs the old version.
     RolledBack => "Correct the cause in the message, then create another ClusterUpgrade.",
-    /// The upgrade failed after `Commit`, and the snapshot from before the upgrade was restored. Writes since
-    /// then are lost.
+    /// The upgrade failed after `Commit`, and the etcd backup from before the upgrade was restored. Writes since
+    /// then are lost. Despite the name, no `ClusterSnapshot` is involved.
     RestoredFromSnapshot => "Repeat the writes since the time in the message. Correct the cause, then create another ClusterUpgrade.",
-    /// The upgrade was cancelled and is rolled back. The cluster runs the old version.
+    /// The upgrade was canceled and is rolled back. The cluster runs the old version.
     Cancelled => "Nothing to do. You can delete the ClusterUpgrade.",
     /// The upgrade can be rolled back completely.
     RollbackPossible => "Nothing to do. To roll back, set spec.cancel to true.",
@@ -362,13 +362,13 @@ reasons! {
     NewerThanSpec => "Set spec.version to the version that the cluster runs.",
     /// The upgrade to the version or the settings of the spec failed.
     UpgradeFailed => "Correct what the ClusterUpgrade in the message reports, then delete it to retry. Or revert the edit of the spec.",
-    /// The user cancelled the upgrade to `spec.version`. The cluster runs the old version.
+    /// The user canceled the upgrade to `spec.version`. The cluster runs the old version.
     UpgradeCancelled => "Revert spec.version to keep the old version. Or delete the ClusterUpgrade that the message names to retry.",
     /// No upgrade path leads to `spec.version`.
     NoUpgradePath => "Follow the message, or revert spec.version.",
-    /// The status or a stored object has a value or a format that only a later version of the operator knows. The operator
+    /// The status or a stored object has a value or a format that only a newer version of the operator knows. The operator
     /// does not change the affected object.
-    OperatorOutdated => "Install the version of the operator that was installed before, or a later one.",
+    OperatorOutdated => "Install the version of the operator that was installed before, or a newer one.",
 }
 
 impl fmt::Display for Reason {

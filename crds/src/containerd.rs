@@ -28,11 +28,11 @@ pub struct Containerd {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.http) || has(self.https)", "set http or https, or remove the proxy"))]
 pub struct HttpProxy {
-    /// The URL of the proxy for registries with `http://`, without a user name and password.
+    /// The URL of the proxy for `http://` registries, without a user name and password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024), regex(pattern = REGISTRY_URL))]
     pub http: Option<String>,
-    /// The URL of the proxy for registries with `https://`, without a user name and password.
+    /// The URL of the proxy for `https://` registries, without a user name and password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024), regex(pattern = REGISTRY_URL))]
     pub https: Option<String>,

@@ -41,22 +41,22 @@ use crate::{
     scale(spec_replicas_path = ".spec.controlPlane.replicas", status_replicas_path = ".status.controlPlaneReplicas"),
     doc = "A Kubernetes cluster whose nodes are virtual machines on a HypervisorHost.",
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status", description = "Whether the cluster is in the desired state."),
-    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "One word for the state, for display only."),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "A one-word summary of the state, for display only."),
     printcolumn(name = "Version", type_ = "string", json_path = ".status.version", description = "The Kubernetes version of the API server."),
     printcolumn(name = "Nodes", type_ = "string", json_path = ".status.nodesSummary", description = "The number of Ready nodes and of desired nodes."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Host", type_ = "string", json_path = ".status.host", priority = 1, description = "The host of the machines."),
     printcolumn(name = "Endpoint", type_ = "string", json_path = ".status.controlPlaneEndpoint", priority = 1, description = "Address and port of the API server."),
-    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
-    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
-    validation = Rule::new("!has(self.spec.source) || has(oldSelf.spec.source) && self.spec.source == oldSelf.spec.source").message("spec.source cannot be added or changed: to return this cluster to a snapshot, create a ClusterRestore"),
-    validation = Rule::new("size(self.metadata.name) <= 40").message("a DevCluster's name has at most 40 characters: the names of its machines contain it"),
-    validation = Rule::new("!self.metadata.name.contains('.')").message("a DevCluster's name has no dots: the names of its machines contain it"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the Ready condition."),
+    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "A message that explains the state and what to do."),
+    validation = Rule::new("!has(self.spec.source) || has(oldSelf.spec.source) && self.spec.source == oldSelf.spec.source").message("spec.source cannot be added or changed: to restore this cluster from a snapshot, create a ClusterRestore"),
+    validation = Rule::new("size(self.metadata.name) <= 40").message("a DevCluster's name must have at most 40 characters, because it is part of the names of its machines"),
+    validation = Rule::new("!self.metadata.name.contains('.')").message("a DevCluster's name must not contain dots, because it is part of the names of its machines"),
     validation = Rule::new("!has(self.spec.controlPlane.recoverFrom) || self.spec.controlPlane.recoverFrom.startsWith(self.metadata.name + '-cp-')").message("spec.controlPlane.recoverFrom must name a control plane machine of this cluster: status.controlPlanes lists them"),
     validation = Rule::new("!has(self.spec.hostRef) || !has(oldSelf.spec.hostRef) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef").message("spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"),
     validation = Rule::new(rules::control_plane_disks()).message("the disks of spec.controlPlane cannot be changed once it is initialized, because they hold the cluster's data: for more space, add a NodePool with larger disks, or create another cluster. Do not force this change, because that deletes the cluster"),
-    validation = Rule::new(rules::control_plane_settings()).message("until the operator has written status.appliedSettings, of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed"),
-    validation = Rule::new(format!("{} || {NOT_INITIALIZED} || self.spec.network == oldSelf.spec.network", same(&["network.podCIDR", "network.serviceCIDR", "network.nodeCIDR", "network.dnsDomain"]))).message("spec.network cannot be changed once the control plane is initialized, except for peers: nodes, pods and Services have addresses and names from it, and kubeadm cannot move them"),
+    validation = Rule::new(rules::control_plane_settings()).message("only replicas, recoverFrom and localVolumePolicy in spec.controlPlane can be changed until the operator has written status.appliedSettings: try again in a moment"),
+    validation = Rule::new(format!("{} || {NOT_INITIALIZED} || self.spec.network == oldSelf.spec.network", same(&["network.podCIDR", "network.serviceCIDR", "network.nodeCIDR", "network.dnsDomain"]))).message("spec.network cannot be changed once the control plane is initialized, except for peers: nodes, pods and Services already use its addresses and names, and kubeadm cannot change them"),
     validation = Rule::new(same_mounts("self")).message("spec.controlPlane.machine.mounts cannot be changed once the control plane is initialized: add a NodePool with the mount"),
     validation = Rule::new(same_mounts("oldSelf")).message("spec.controlPlane.machine.mounts cannot be removed once the control plane is initialized: its machines hold the cluster's data"),
     validation = Rule::new("has(self.spec.controlPlaneEndpoint) == has(oldSelf.spec.controlPlaneEndpoint) && (!has(self.spec.controlPlaneEndpoint) || self.spec.controlPlaneEndpoint == oldSelf.spec.controlPlaneEndpoint)").message("spec.controlPlaneEndpoint cannot be changed: certificates, kubeconfigs and nodes contain it"),
@@ -68,51 +68,57 @@ use crate::{
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = ("!has(self.hostSelector) || !has(self.hostRef)", "set either hostRef, which names the host, or hostSelector, with which the operator chooses one"),
+    validation = ("!has(self.hostSelector) || !has(self.hostRef)", "hostRef and hostSelector cannot both be set: use hostRef to name a host, or hostSelector to let the operator choose one"),
     validation = ("!has(self.network.nodeCIDR) || !cidr(self.network.nodeCIDR).containsCIDR(self.network.podCIDR) && !cidr(self.network.podCIDR).containsCIDR(self.network.nodeCIDR)", "network.nodeCIDR and network.podCIDR overlap"),
-    validation = ("!(self.cni.type in ['Flannel', 'Cilium', 'Calico']) || !has(self.addons) || !self.addons.exists(a, a.name == self.cni.type.lowerAscii())", "addons contains the pod network that cni.type installs: remove it from addons, or set cni.type to None")
+    validation = ("!(self.cni.type in ['Flannel', 'Cilium', 'Calico']) || !has(self.addons) || !self.addons.exists(a, a.name == self.cni.type.lowerAscii())", "addons contains the CNI plugin that cni.type already installs: remove it from addons, or set cni.type to None")
 )]
 pub struct DevClusterSpec {
     /// The Kubernetes version, such as `v1.35.4`. A `KubernetesRelease` with this version must exist. Setting
     /// a newer version upgrades the cluster.
     #[schemars(length(max = 20), regex(pattern = r"^v1\.[0-9]{1,3}\.[0-9]{1,3}$"))]
     pub version: String,
-    /// The `KubernetesRelease` from which new machines of `version` are created, and which an upgrade to
-    /// `version` uses. Its version must be `version`, so change both together. If unset, and for all other
-    /// versions, the operator uses the oldest release with that version and the host's architecture, or the
-    /// first by name if several have the same age. Existing machines keep their release.
+    /// The `KubernetesRelease` from which new machines with `version` are created, and which an upgrade to `version`
+    /// uses. The release must have that version, so change both fields together. If unset, and for all other versions,
+    /// the operator uses the oldest release that has the version and the host's architecture; among releases of the
+    /// same age, it uses the first by name. Existing machines keep their release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_ref: Option<LocalReference>,
     /// The `HypervisorHost` on which the machines run. If unset, the operator chooses one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host_ref: Option<LocalReference>,
-    /// Limits the hosts from which the operator chooses, by their labels. A cluster stays on its host.
+    /// A label selector that limits the hosts from which the operator chooses. Once placed, a cluster never moves to
+    /// another host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host_selector: Option<LabelSelector>,
-    /// Makes the cluster a clone: it starts with the control planes, the keys and the data of a snapshot, in its own network. Its
-    /// immutable settings must be those of the snapshot, except for `network.nodeCIDR` and `controlPlaneEndpoint`.
+    /// Makes the cluster a clone: it starts with the control plane nodes, the keys and the data of a snapshot, in its
+    /// own network. Its immutable settings must match those of the snapshot, except for `network.nodeCIDR` and
+    /// `controlPlaneEndpoint`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<ClusterSource>,
     /// The machines of the control plane.
     #[serde(default)]
     pub control_plane: ControlPlane,
-    /// The DNS name or IPv4 address at which nodes and users reach the API server, without a port (which is 6443). If unset,
-    /// this is the second address of the node CIDR, which moves to another control plane if its machine fails. A name leads
-    /// there: the DNS server of the cluster's network has a record for it, and others need one. An address has to be that of a
-    /// load balancer that forwards connections there. No other cluster may have the same endpoint.
+    /// The DNS name or IPv4 address at which nodes and users reach the API server, without a port (the port is always
+    /// 6443). If unset, the endpoint is a virtual IP address: the second address of the node CIDR, which moves to
+    /// another control plane node if its machine fails. A DNS name must resolve to that virtual IP address. The DNS
+    /// server of the cluster's network has such a record, and you must add one to any other DNS server that clients
+    /// use. An IP address must belong to a load balancer that forwards connections to the virtual IP address. No other
+    /// cluster may have the same endpoint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "endpoint_host")]
     pub control_plane_endpoint: Option<String>,
     /// The address ranges and the DNS domain.
     #[serde(default)]
     pub network: Network,
-    /// TCP ports of the cluster that are published on the user's computer. An instance does that by itself; with another seed
-    /// cluster, `kubectl seedbed cluster forward` does. Changes apply at once.
+    /// TCP ports of the cluster that are published on your computer. An instance started with `kubectl seedbed up`
+    /// publishes them automatically; with any other seed cluster, run `kubectl seedbed cluster forward`. Changes apply
+    /// immediately.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(validation = ("self.all(a, self.exists_one(b, b.hostPort == a.hostPort && (has(b.address) ? b.address : '127.0.0.1') == (has(a.address) ? a.address : '127.0.0.1')))", "two ports have the same hostPort and address"))]
     #[schemars(length(max = 128))]
     pub ports: Vec<PublishedPort>,
-    /// Names that nodes and pods resolve, besides `host.seedbed.internal`. Changes apply to the running cluster.
+    /// Hostnames that nodes and pods can resolve, in addition to `host.seedbed.internal`. Changes apply to the running
+    /// cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub host_aliases: Vec<HostAlias>,
@@ -133,7 +139,8 @@ pub struct DevClusterSpec {
     /// running nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub containerd: Option<Containerd>,
-    /// Files that are written to every node before kubeadm runs. A change replaces the workers, and updates the control planes.
+    /// Files that are written to every node before kubeadm runs. A change replaces the workers, and updates the control
+    /// plane nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub files: Vec<NodeFile>,
@@ -160,14 +167,16 @@ pub struct DevClusterSpec {
     /// If true, the operator changes nothing in this cluster, but still updates its status.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
-    /// `Hibernated` shuts the cluster down, and `Running` or no value wakes it. An upgrade that has started ends first.
+    /// `Hibernated` shuts the cluster down, and `Running` or no value wakes it. If an upgrade is in progress, the
+    /// cluster hibernates after the upgrade has finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power_state: Option<ClusterPowerState>,
-    /// Times at which the cluster hibernates although `powerState` is `Running`.
+    /// Schedules during which the cluster hibernates, even though `powerState` is `Running`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hibernation: Option<Hibernation>,
-    /// The age at which the operator deletes the cluster with its data, such as `8h`. It warns a quarter of this time before, but
-    /// at most an hour. If unset, the cluster does not expire.
+    /// The age at which the operator deletes the cluster with its data, such as `8h`. The operator emits a warning one
+    /// hour before the deletion, or, if the duration is under four hours, when a quarter of it is left. If unset, the
+    /// cluster does not expire.
     #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "lifetime::serialize")]
     #[schemars(schema_with = "lifetime::schema")]
     pub expire_after: Option<kube::core::Duration>,
@@ -177,12 +186,13 @@ pub struct DevClusterSpec {
     /// The snapshots that the operator takes while `deletionPolicy` is `Snapshot`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub final_snapshot: Option<FinalSnapshot>,
-    /// How the upgrades that a change of `version` starts are approved, and whether upgrades keep a snapshot.
+    /// Settings for the upgrades that start when you change `version`: how they are approved, and whether upgrades take
+    /// a snapshot first.
     #[serde(default)]
     pub upgrade: UpgradePolicy,
-    /// How many completed upgrades are kept, of those that a change of `version` started. The last upgrade
-    /// that failed or was cancelled is also kept as long as it explains why the cluster does not run
-    /// `version`. Upgrades that a user created are never deleted. Defaults to 5.
+    /// How many completed upgrades to keep, among those that the operator created for a change of `version`. The last
+    /// upgrade that failed or was canceled is also kept as long as it explains why the cluster does not run `version`.
+    /// Upgrades that a user created are never deleted. Defaults to 5.
     #[serde(default = "default_upgrade_history_limit")]
     #[schemars(range(min = 0, max = 100))]
     pub upgrade_history_limit: i32,
@@ -232,8 +242,8 @@ fn default_upgrade_history_limit() -> i32 {
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = ("self.replicas in [1, 3, 5]", "controlPlane.replicas must be 1, 3 or 5: etcd needs a majority, and an even number tolerates no more failures"),
-    validation = ("self.machine.cpus >= 2", "controlPlane.machine.cpus must be at least 2: kubeadm refuses less"),
-    validation = crate::quantity::at_least("self.machine.memory", "1700Mi", "controlPlane.machine.memory must be at least 1700Mi: kubeadm refuses less"),
+    validation = ("self.machine.cpus >= 2", "controlPlane.machine.cpus must be at least 2: this is the minimum that kubeadm requires"),
+    validation = crate::quantity::at_least("self.machine.memory", "1700Mi", "controlPlane.machine.memory must be at least 1700Mi: this is the minimum that kubeadm requires"),
     validation = crate::quantity::at_least("self.machine.disk", "8Gi", "controlPlane.machine.disk must be at least 8Gi: the guest image alone takes 6Gi")
 )]
 pub struct ControlPlane {
@@ -241,9 +251,10 @@ pub struct ControlPlane {
     /// machine, and with 5 of two. Defaults to 1.
     #[serde(default = "one")]
     pub replicas: i32,
-    /// The control plane machine from whose data etcd is rebuilt after it lost its quorum for good, such as `demo-cp-0`. The
-    /// operator replaces all other control plane machines. Writes that had not reached this machine are lost. The field acts
-    /// once, and only if etcd has no quorum when you set it. For another recovery, remove it and set it again.
+    /// The control plane machine from whose data etcd is rebuilt after a permanent loss of quorum, such as `demo-cp-0`.
+    /// The operator replaces all other control plane machines. Writes that had not reached this machine are lost. The
+    /// field takes effect once, and only if etcd has no quorum when you set it. For another recovery, remove it and set
+    /// it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub recover_from: Option<String>,
@@ -263,7 +274,7 @@ pub struct ControlPlane {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32))]
     pub node_taints: Option<Vec<NodeTaint>>,
-    /// Files that only the control planes get. A change restarts the components that read them.
+    /// Files that are written only to the control plane nodes. A change restarts the components that read them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub files: Vec<NodeFile>,
@@ -329,8 +340,9 @@ pub struct Network {
         regex(pattern = r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?(\.[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)*$")
     )]
     pub dns_domain: String,
-    /// Other clusters on the same host. Two that name each other reach each other's API server, nodes and load balancers, and
-    /// their pods if the pod CIDRs do not overlap. Changes apply to the running clusters.
+    /// Other clusters on the same host to connect this cluster to. If two clusters list each other, each can reach the
+    /// other's API server, nodes and load balancers, and also its pods if the pod CIDRs do not overlap. Changes apply
+    /// to the running clusters.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub peers: Vec<Peer>,
@@ -368,8 +380,8 @@ pub struct Cni {
     /// The CNI plugin. Defaults to `Bridge`.
     #[serde(rename = "type", default)]
     pub type_: CniType,
-    /// The values of the Helm chart of `Flannel`, `Cilium` or `Calico`. They override what Seedbed sets, such as the pod CIDR.
-    /// A change updates the pod network. They are at most 120 KiB as JSON.
+    /// The values of the Helm chart of `Flannel`, `Cilium` or `Calico`. They override what Seedbed sets, such as the
+    /// pod CIDR. A change updates the pod network. The values can be at most 120 KiB as JSON.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     #[schemars(schema_with = "preserve_unknown_fields")]
     pub values: Map<String, Value>,
@@ -443,7 +455,7 @@ pub enum DeletionPolicy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FinalSnapshot {
-    /// How long such a snapshot is kept, such as `168h`. If unset, it is kept for 72 hours.
+    /// How long a final snapshot is kept, such as `168h`. If unset, it is kept for 72 hours.
     #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "lifetime::serialize")]
     #[schemars(schema_with = "lifetime::schema")]
     pub expire_after: Option<kube::core::Duration>,
@@ -463,10 +475,11 @@ pub struct UpgradePolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20), regex(pattern = r"^v1\.[0-9]{1,3}\.[0-9]{1,3}$"))]
     pub approved_version: Option<String>,
-    /// If true, each upgrade of the cluster first takes a `ClusterSnapshot`, which stays until you delete it.
+    /// If true, each upgrade of the cluster first takes a `ClusterSnapshot`, which is kept until you delete it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_snapshot: bool,
-    /// `spec.soak` of the next upgrades that the operator creates. If unset, it is `5m` for a new version, and `1m` for new settings.
+    /// The `spec.soak` of future upgrades that the operator creates: how long the new control plane is monitored before
+    /// the commit. If unset, it is `5m` for a new version, and `1m` for new settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "duration")]
     pub soak: Option<kube::core::Duration>,
@@ -482,7 +495,7 @@ pub struct DevClusterStatus {
     /// The conditions of the cluster. `Ready` summarizes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// One word for the state of the cluster, for display only. Use the conditions in scripts.
+    /// A one-word summary of the state of the cluster, for display only. Use the conditions in scripts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
     /// The `HypervisorHost` that the cluster is on. It never changes.
@@ -491,8 +504,8 @@ pub struct DevClusterStatus {
     /// The Kubernetes version that the API server reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Address and port of the API server, such as `10.64.0.2:6443`. The address moves to another control plane if its machine
-    /// fails. It is replaced by `spec.controlPlaneEndpoint`, if that is set.
+    /// Address and port of the API server, such as `10.64.0.2:6443`. The address moves to another control plane node if
+    /// its machine fails. If `spec.controlPlaneEndpoint` is set, it is shown instead of that address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub control_plane_endpoint: Option<String>,
     /// The number of control plane machines.
@@ -507,7 +520,8 @@ pub struct DevClusterStatus {
     /// When the operator first observed that the control plane is initialized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub initialized_at: Option<Time>,
-    /// The settings that the control plane runs with. They follow the spec when a `ClusterUpgrade` is done.
+    /// The settings that the control plane runs with. They are updated to match the spec when a `ClusterUpgrade`
+    /// completes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "preserve_unknown_fields")]
     pub applied_settings: Option<Box<ClusterSettings>>,
@@ -517,14 +531,15 @@ pub struct DevClusterStatus {
     /// The progress of hibernation; unset while the cluster runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hibernation: Option<HibernationStatus>,
-    /// The version and the settings that the spec asks for, and since when. An upgrade to them that has failed, was cancelled or was
-    /// undone by a restore is not started again until they change.
+    /// Identifies the version and the settings that the spec requests, and the generation since which it has requested
+    /// them. If an upgrade to them failed, was canceled or was undone by a restore, the operator does not start another
+    /// one until they change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade_target: Option<UpgradeGoal>,
     /// When the operator deletes the cluster because of `spec.expireAfter`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
-    /// When the operator warned of that.
+    /// When the operator warned that the cluster is about to expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry_warned_at: Option<Time>,
     /// The desired number of nodes.
@@ -563,12 +578,12 @@ pub struct ControlPlaneStatus {
     pub ready: bool,
 }
 
-/// What the upgrades of a cluster lead to.
+/// The version and the settings that the spec of a cluster requests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct UpgradeGoal {
     /// A hash of `spec.version`, `spec.releaseRef` and the settings of the control plane.
     pub id: String,
-    /// The generation of the spec in which the operator first saw them.
+    /// The generation of the spec in which the operator first observed these values.
     pub generation: i64,
 }
 

@@ -32,16 +32,16 @@ const SPEC_IS_FIXED: &str = "self.spec.clusterRef == oldSelf.spec.clusterRef && 
     printcolumn(name = "Role", type_ = "string", json_path = ".spec.role", description = "ControlPlane or Worker."),
     printcolumn(name = "Type", type_ = "string", json_path = ".status.type", description = "The type of the machine: kvm, qemu (emulated), lxc (a container) or simulated."),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status", description = "Whether the node is Ready."),
-    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "One word for the state, for display only."),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "A one-word summary of the state, for display only."),
     printcolumn(name = "Power", type_ = "string", json_path = ".status.powerState", description = "The power state of the virtual machine."),
     printcolumn(name = "Address", type_ = "string", json_path = ".status.addresses[?(@.type=='InternalIP')].address", description = "The IP address in the cluster's network."),
     printcolumn(name = "Version", type_ = "string", json_path = ".status.node.kubeletVersion", description = "The version of the kubelet."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Host", type_ = "string", json_path = ".spec.hostRef.name", priority = 1, description = "The host of the machine."),
     printcolumn(name = "ProviderID", type_ = "string", json_path = ".status.providerID", priority = 1, description = "The provider ID of the node."),
-    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
-    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
-    validation = Rule::new("!self.metadata.name.contains('.') && size(self.metadata.name) <= 63").message("a DevMachine's name has no dots and at most 63 characters: it is the host name of the guest"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the Ready condition."),
+    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "A message that explains the state and what to do."),
+    validation = Rule::new("!self.metadata.name.contains('.') && size(self.metadata.name) <= 63").message("a DevMachine's name must have at most 63 characters and no dots, because it is the hostname of the node"),
     validation = Rule::new(SPEC_IS_FIXED).message("only powerState and network in the spec of a DevMachine can be changed: for the other fields, change its NodePool or DevCluster"),
     validation = Rule::new("!has(self.spec.source) || has(oldSelf.spec.source)").message("spec.source of a DevMachine cannot be added: create a ClusterRestore"),
     validation = Rule::new("!has(oldSelf.spec.source) || has(self.spec.source) && self.spec.source == oldSelf.spec.source").message("spec.source of a DevMachine cannot be changed: create a ClusterRestore")
@@ -67,7 +67,7 @@ pub struct DevMachineSpec {
     /// The disks with which a restore or a clone creates the machine. Absent if it starts with the guest image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<MachineSource>,
-    /// The size with which the machine is created. `status.size` has its current processors and memory.
+    /// The size with which the machine is created. `status.size` has its current CPUs and memory.
     pub machine: MachineResources,
     /// A hash of the settings with which the machine is created.
     #[schemars(length(min = 1, max = 64))]
@@ -99,8 +99,8 @@ pub enum DesiredPowerState {
     /// The machine runs. The operator starts a machine that is off, and resumes one that is suspended.
     #[default]
     Running,
-    /// The machine is off. The operator shuts the guest down. If that takes longer than two minutes, it cuts the
-    /// power.
+    /// The machine is off. The operator shuts the guest down. If that takes longer than two minutes, it forces the
+    /// machine off.
     Halted,
     /// The guest is suspended and keeps its memory. A machine that is off stays off.
     Suspended,
@@ -135,7 +135,7 @@ pub struct DevMachineStatus {
     /// The conditions of the machine. `Ready` summarizes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// One word for the state of the machine, for display only. Use the conditions in scripts.
+    /// A one-word summary of the state of the machine, for display only. Use the conditions in scripts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
     /// The type of the machine: `kvm`, `qemu` (emulated), `lxc` (a container) or `simulated`.
@@ -144,16 +144,18 @@ pub struct DevMachineStatus {
     /// The power state of the virtual machine, as the host last reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power_state: Option<PowerState>,
-    /// The processors and the memory that the host gives the machine.
+    /// The CPUs and the memory that the host gives the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<MachineSize>,
     /// The last update of the SSH keys and the settings of containerd. Absent if they never changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<SettingsStatus>,
-    /// The last update of the images in `spec.images` and `spec.clusterImages` of the host. Absent if the node never got any.
+    /// The last update of the images in `spec.images` and `spec.clusterImages` of the host. Absent if the node has
+    /// never pulled any of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub images: Option<SettingsStatus>,
-    /// The last error of the kubelet or of a static pod that keeps ending. The operator looks for one only while the node is not Ready.
+    /// The last error of the kubelet or of a static pod that is crash-looping. The operator checks for such errors only
+    /// while the node is not Ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub component_error: Option<String>,
     /// The addresses of the machine.
@@ -247,8 +249,8 @@ pub struct BootstrapStatus {
     /// The token of the job in the guest. Its systemd unit is `seedbed-<token>`, and its log is in
     /// `/var/lib/seedbed/jobs/<token>`.
     pub token: String,
-    /// For a worker, the token of the control plane that it joined. If that control plane was recreated, its
-    /// token differs, and it may not know the worker's node.
+    /// For a worker, the job token of the control plane node that it joined. If that node was recreated, its token
+    /// differs, and the API server may not know the worker's node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub control_plane_token: Option<String>,
     /// When the attempt was recorded.

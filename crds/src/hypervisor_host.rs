@@ -12,7 +12,7 @@ use crate::containerd::Containerd;
 use crate::label_selector::LabelSelector;
 use crate::quantity::Quantity;
 
-/// A machine that runs virtual machines, and how much of it they can use.
+/// A computer that runs the machines of clusters, and the share of its resources that they can use.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[kube(
     group = "seedbed.dev",
@@ -22,7 +22,7 @@ use crate::quantity::Quantity;
     derive = "PartialEq",
     shortname = "hh",
     category = "seedbed",
-    doc = "A machine that runs virtual machines, and how much of it they can use.",
+    doc = "A computer that runs the machines of clusters, and the share of its resources that they can use.",
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status", description = "Whether the host can run machines."),
     printcolumn(name = "Type", type_ = "string", json_path = ".status.type", description = "The type of its machines: kvm, qemu (emulated), lxc (containers) or simulated."),
     printcolumn(name = "CPUs", type_ = "integer", json_path = ".status.resources.cpus", description = "The number of logical CPUs."),
@@ -31,27 +31,28 @@ use crate::quantity::Quantity;
     printcolumn(name = "Machines", type_ = "integer", json_path = ".status.machines", description = "The number of virtual machines that Seedbed manages."),
     printcolumn(name = "Orphans", type_ = "integer", json_path = ".status.orphanCount", description = "The number of resources whose owner no longer exists."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Unschedulable", type_ = "boolean", json_path = ".spec.unschedulable", priority = 1, description = "Whether the host is closed for new clusters."),
+    printcolumn(name = "Unschedulable", type_ = "boolean", json_path = ".spec.unschedulable", priority = 1, description = "Whether the host rejects new clusters."),
     printcolumn(name = "URI", type_ = "string", json_path = ".spec.libvirt.uri", priority = 1, description = "The connection URI of libvirt."),
     printcolumn(name = "Hypervisor", type_ = "string", json_path = ".status.hypervisorVersion", priority = 1, description = "The hypervisor and its version."),
-    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
-    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
-    validation = Rule::new("!self.metadata.name.contains('/') && size(self.metadata.name) <= 63").message("a HypervisorHost's name has at most 63 characters: it is part of the nodes' provider IDs")
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the Ready condition."),
+    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "A message that explains the state and what to do."),
+    validation = Rule::new("!self.metadata.name.contains('/') && size(self.metadata.name) <= 63").message("a HypervisorHost's name must have at most 63 characters, because it is part of the nodes' provider IDs")
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = ("has(self.libvirt) != has(self.simulated)", "set exactly one of libvirt and simulated"),
-    validation = ("!has(self.libvirt) || self.libvirt.uri.startsWith('lxc') == (self.libvirt.domainType == 'lxc')", "libvirt.domainType lxc needs a libvirt.uri such as lxc:///system, and the other types one such as qemu:///system"),
-    validation = ("!has(self.simulated) || !isCIDR(self.nodeAddressRange) || (cidr('127.0.0.0/8').containsCIDR(self.nodeAddressRange) && !cidr(self.nodeAddressRange).containsIP('127.0.0.1'))", "nodeAddressRange of a simulated host must be within 127.0.0.0/8 and without 127.0.0.1, such as 127.64.0.0/12: its clusters are reached on this machine's loopback"),
+    validation = ("!has(self.libvirt) || self.libvirt.uri.startsWith('lxc') == (self.libvirt.domainType == 'lxc')", "libvirt.domainType lxc requires a libvirt.uri such as lxc:///system, and the other types require a URI such as qemu:///system"),
+    validation = ("!has(self.simulated) || !isCIDR(self.nodeAddressRange) || (cidr('127.0.0.0/8').containsCIDR(self.nodeAddressRange) && !cidr(self.nodeAddressRange).containsIP('127.0.0.1'))", "nodeAddressRange of a simulated host must be within 127.0.0.0/8 and must not contain 127.0.0.1, such as 127.64.0.0/12: simulated clusters listen on the loopback interface"),
     validation = ("has(self.simulated) || !isCIDR(self.nodeAddressRange) || !cidr('127.0.0.0/8').containsCIDR(self.nodeAddressRange)", "nodeAddressRange of a libvirt host must be outside of 127.0.0.0/8, such as 10.64.0.0/16: machines cannot have loopback addresses"),
-    validation = ("has(self.simulated) == has(oldSelf.simulated)", "the kind of a host cannot be changed: what is on the one is not on the other; create another HypervisorHost")
+    validation = ("has(self.simulated) == has(oldSelf.simulated)", "a host cannot be changed between libvirt and simulated, because its machines cannot move: create another HypervisorHost")
 )]
 pub struct HypervisorHostSpec {
     /// How to connect to libvirt on the host. Set either this field or `simulated`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub libvirt: Option<LibvirtHost>,
-    /// A simulated host for rehearsals and measurements. It only exists in the memory of seedbed-simulator,
-    /// which runs on the operator's machine, and runs no real guests. Set either this field or `libvirt`.
+    /// A simulated host for trying out workflows and for measurements. It exists only in the memory of
+    /// seedbed-simulator, which runs on the same computer as the operator, and it runs no real guests. Set either this
+    /// field or `libvirt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub simulated: Option<SimulatedHost>,
     /// The IPv4 range from which every cluster gets a /24 for its machines. Nothing else that the host or the
@@ -72,20 +73,22 @@ pub struct HypervisorHostSpec {
     /// `containerd`, because machines reach it at another address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_registry_hosting: Option<LocalRegistryHosting>,
-    /// Images that every node on this host has, so that pods run them with any pull policy. Each is a full name with tag and digest,
-    /// such as `docker.io/library/web:dev@sha256:2c26…`. Nodes pull them through the mirrors in `containerd`, and remove those that
-    /// leave the list. `kubectl seedbed image load` and `image remove` change the list.
+    /// Images that are preloaded on every node on this host, so that pods can use them with any pull policy. Each entry
+    /// is a full name with tag and digest, such as `docker.io/library/web:dev@sha256:2c26…`. Nodes pull the images
+    /// through the mirrors in `containerd`, and delete an image when it is removed from the list. `kubectl seedbed
+    /// image load` and `image remove` change the list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "images")]
     pub images: Vec<String>,
-    /// Images that only the nodes of one cluster have, in place of an entry of `images` with the same name and tag. The nodes of a
-    /// clone keep those that are on their disks while an entry has that name and tag. `kubectl seedbed image load --cluster` and
-    /// `image remove` change the list.
+    /// Images that are preloaded only on the nodes of one cluster. An entry overrides an entry of `images` with the
+    /// same name and tag. The nodes of a clone keep the images on their disks as long as an entry has the same name and
+    /// tag. `kubectl seedbed image load --cluster` and `image remove` change the list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_IMAGES))]
     pub cluster_images: Vec<ClusterImage>,
-    /// The directories of the host that machines can mount, with everything below them. Whoever can create a cluster here is root
-    /// in them, and the host follows symbolic links in them. Existing machines keep their mounts.
+    /// The directories of the host that machines can mount, including their subdirectories. Anyone who can create a
+    /// cluster on this host has root access to these directories, and the host follows symbolic links in them. Existing
+    /// machines keep their mounts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 1024), regex(pattern = "^/")))]
     pub allowed_mount_paths: Vec<String>,
@@ -94,7 +97,7 @@ pub struct HypervisorHostSpec {
     #[x_kube(validation = ("isIP(self) && ip(self).family() == 4", "must be an IPv4 address, such as 192.0.2.7"))]
     #[schemars(length(max = 45))]
     pub host_address: Option<String>,
-    /// Whether the host's libvirt runs the hook `seedbed-peers`, without which clusters cannot be peers.
+    /// Whether the host's libvirt runs the hook `seedbed-peers`, which is required for peering clusters.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub connects_peers: bool,
     /// Memory that is reserved for the host itself, as a quantity. Defaults to `2Gi`.
@@ -110,18 +113,19 @@ pub struct HypervisorHostSpec {
     #[serde(default = "default_disk_overcommit")]
     #[schemars(range(min = 1, max = 10_000))]
     pub disk_overcommit_percent: i32,
-    /// How much memory the machines of one namespace can have on this host, as a quantity. A lower limit stops no machine that
-    /// exists. If unset, there is no such limit.
+    /// The total memory that the machines of one namespace can use on this host, as a quantity. Lowering the limit does
+    /// not stop existing machines. If unset, there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_per_namespace: Option<Quantity>,
-    /// The namespaces that can create clusters on this host, by their labels. Clusters that exist stay. If unset, all can.
+    /// A label selector for the namespaces that can create clusters on this host. Existing clusters are not affected.
+    /// If unset, all namespaces can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace_selector: Option<LabelSelector>,
-    /// If true, the host takes no new clusters. Those that it has keep running, and can get new machines.
+    /// If true, the host accepts no new clusters. Its existing clusters keep running, and can still add machines.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unschedulable: bool,
-    /// The timing profile for clusters on this host. If unset, it is `Relaxed` if the host emulates
-    /// processors, and `Standard` otherwise.
+    /// The timing profile for clusters on this host. If unset, it is `Relaxed` if the host emulates CPUs, and
+    /// `Standard` otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timing_profile: Option<TimingProfile>,
     /// What to do with orphaned machines and networks: those whose metadata names an owner that no longer
@@ -220,8 +224,9 @@ pub struct LibvirtHost {
     /// The name of the storage pool for volumes. The pool must exist, be active, and store volumes as files.
     #[schemars(length(min = 1, max = 253))]
     pub storage_pool: String,
-    /// Makes the machines of new clusters reachable from other computers, which an operator on another computer needs. If unset,
-    /// their networks use NAT, and only the host reaches them. Existing clusters keep their networks.
+    /// Makes the machines of new clusters reachable from other computers. This is required if the operator runs on
+    /// another computer. If unset, the networks of clusters use NAT, and only the host can reach the machines. Existing
+    /// clusters keep their networks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routed: Option<RoutedNetworks>,
 }
@@ -244,8 +249,8 @@ impl LibvirtHost {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RoutedNetworks {
-    /// The network interface of the host, such as `eth0`. Packets from and to machines pass only this one, so that the host keeps
-    /// its clusters apart.
+    /// The network interface of the host, such as `eth0`. Traffic from and to machines is forwarded only through this
+    /// interface, which keeps the clusters on the host isolated from each other.
     #[x_kube(validation = ("self.matches('^[A-Za-z0-9][-A-Za-z0-9_.]*$')", "must be the name of a network interface, such as eth0"))]
     #[schemars(length(min = 1, max = 15))]
     pub interface: String,
@@ -255,10 +260,9 @@ pub struct RoutedNetworks {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum DomainType {
-    /// Virtual machines that run on the host's processor (KVM).
+    /// Virtual machines that run on the host's CPU (KVM).
     Kvm,
-    /// Virtual machines whose processor QEMU emulates (TCG). They work on every host, and are about 20 times
-    /// slower.
+    /// Virtual machines whose CPU QEMU emulates (TCG). They work on every host, and are about 20 times slower.
     Qemu,
     /// Containers that run a whole system (libvirt LXC), with their own systemd, containerd and kubelet. They
     /// have native speed and share the host's kernel. Use them on hosts without KVM, in CI and for quick

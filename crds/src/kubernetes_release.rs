@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
     printcolumn(name = "Containerd", type_ = "string", json_path = ".spec.components.containerd", description = "The version of containerd."),
     printcolumn(name = "Etcd", type_ = "string", json_path = ".spec.components.etcd", description = "The version of etcd."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
-    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the Ready condition."),
+    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "A message that explains the state and what to do."),
     validation = Rule::new("self.spec.version == oldSelf.spec.version").message("spec.version cannot be changed: create another KubernetesRelease"),
     validation = Rule::new("self.spec.architecture == oldSelf.spec.architecture").message("spec.architecture cannot be changed: create another KubernetesRelease"),
     validation = Rule::new("has(self.spec.guestImage.kernel) == has(oldSelf.spec.guestImage.kernel)").message("spec.guestImage.kernel cannot be added or removed: create another KubernetesRelease"),
@@ -37,7 +37,7 @@ pub struct KubernetesReleaseSpec {
     /// The Kubernetes version.
     #[schemars(length(max = 20), regex(pattern = r"^v1\.[0-9]{1,3}\.[0-9]{1,3}$"))]
     pub version: String,
-    /// The processor architecture of the machines. Currently, all hosts are `amd64`.
+    /// The CPU architecture of the machines. Currently, all hosts are `amd64`.
     #[serde(default)]
     pub architecture: Architecture,
     /// The files from which machines boot.
@@ -54,7 +54,7 @@ pub struct KubernetesReleaseSpec {
     pub components: ReleaseComponents,
 }
 
-/// A processor architecture, named as in container images.
+/// A CPU architecture, named as in container images.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Architecture {
@@ -79,8 +79,8 @@ impl Architecture {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = ("has(self.kernel) == has(self.initrd)", "kernel and initrd are given together (the host loads them) or not at all (the disk's own boot loader does)"),
-    validation = ("!has(self.kernelArguments) || has(self.kernel)", "kernelArguments need a kernel: without one the disk's own boot loader decides them")
+    validation = ("has(self.kernel) == has(self.initrd)", "kernel and initrd must be set together: set both to let the host load them, or neither to use the boot loader on the disk"),
+    validation = ("!has(self.kernelArguments) || has(self.kernel)", "kernelArguments requires kernel: otherwise the boot loader on the disk sets the arguments")
 )]
 pub struct GuestImage {
     /// The disk image in qcow2 format. The documentation describes what it must contain.
@@ -101,8 +101,8 @@ pub struct GuestImage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Artifact {
-    /// The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
-    /// operator's machine.
+    /// The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the computer
+    /// that runs the operator.
     #[schemars(length(max = 2048), regex(pattern = r"^(file:///|https?://)[^\s]+$"))]
     pub url: String,
     /// The SHA-256 digest of the file, in lowercase hexadecimal notation.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LabelSelector {
-    /// Labels that the object has to have, with these values.
+    /// Labels that the object must have, with these values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "crate::labels::labels")]
     pub match_labels: BTreeMap<String, String>,
@@ -22,7 +22,7 @@ pub struct LabelSelector {
 
 /// A requirement for one label.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[x_kube(validation = ("(has(self.values) && size(self.values) > 0) == (self.operator in ['In', 'NotIn'])", "In and NotIn need values, and Exists and DoesNotExist take none, such as {key: team, operator: In, values: [web]}"))]
+#[x_kube(validation = ("(has(self.values) && size(self.values) > 0) == (self.operator in ['In', 'NotIn'])", "values must be set for In and NotIn, and must be empty for Exists and DoesNotExist, such as {key: team, operator: In, values: [web]}"))]
 pub struct LabelRequirement {
     /// The key of the label.
     #[schemars(length(min = 1, max = 317))]

@@ -29,7 +29,7 @@ pub(crate) fn node_labels(_: &mut SchemaGenerator) -> Schema {
             },
             {
                 "rule": "self.all(key, !(key in ['kubernetes.io/arch', 'kubernetes.io/hostname', 'kubernetes.io/os']))",
-                "message": "kubernetes.io/arch, kubernetes.io/hostname and kubernetes.io/os belong to the kubelet, which would set them again"
+                "message": "kubernetes.io/arch, kubernetes.io/hostname and kubernetes.io/os are set by the kubelet and cannot be overridden"
             }
         ]
     })

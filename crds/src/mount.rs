@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// An absolute path without control characters, empty parts, `.` and `..`.
 const PATH: &str = r"^(/([^/.\x00-\x1f][^/\x00-\x1f]*|\.[^/.\x00-\x1f][^/\x00-\x1f]*|\.\.[^/\x00-\x1f]+))+$";
 
-/// A directory of the host that a node sees.
+/// A directory of the host that is mounted on a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.readOnly) && self.readOnly || !self.nodePath.startsWith('/etc/')", "a mount below /etc needs readOnly: true, because Seedbed and kubeadm change and delete files there"))]
@@ -16,7 +16,7 @@ pub struct Mount {
     pub host_path: String,
     /// The directory on the node, which pods mount as a `hostPath` volume.
     #[x_kube(validation = Rule::new(format!("!self.matches('{}')", Mount::RESERVED_PATHS)).message(
-        "belongs to the node, which needs or cleans it: choose another directory, such as /src"
+        "the node itself uses or cleans up this directory: choose another directory, such as /src"
     ))]
     #[schemars(length(max = 1024), regex(pattern = PATH))]
     pub node_path: String,

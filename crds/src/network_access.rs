@@ -4,11 +4,11 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Names of one address.
+/// Hostnames that resolve to one IP address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostAlias {
-    /// The IPv4 address. If unset, it is that of `host.seedbed.internal`.
+    /// The IPv4 address. If unset, the hostnames resolve to the address of `host.seedbed.internal`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = ("isIP(self) && ip(self).family() == 4", "must be an IPv4 address, such as 192.0.2.7"))]
     #[schemars(length(max = 45))]
@@ -31,7 +31,7 @@ pub struct Peer {
     /// The name of the cluster.
     #[schemars(length(min = 1, max = 40))]
     pub name: String,
-    /// Its namespace. If unset, it is that of this cluster.
+    /// The namespace of the cluster. If unset, the namespace of this cluster is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub namespace: Option<String>,

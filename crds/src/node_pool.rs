@@ -28,17 +28,17 @@ use crate::labels::node_labels;
     scale(spec_replicas_path = ".spec.replicas", status_replicas_path = ".status.replicas", label_selector_path = ".status.selector"),
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name", description = "The DevCluster of the workers."),
     printcolumn(name = "Ready", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].status", description = "Whether all workers are in the desired state."),
-    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "One word for the state, for display only."),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase", description = "A one-word summary of the state, for display only."),
     printcolumn(name = "Desired", type_ = "integer", json_path = ".spec.replicas", description = "The desired number of workers."),
     printcolumn(name = "ReadyReplicas", type_ = "integer", json_path = ".status.readyReplicas", description = "The number of Ready workers."),
     printcolumn(name = "Up-To-Date", type_ = "integer", json_path = ".status.upToDateReplicas", description = "The number of workers that match the current template."),
     printcolumn(name = "Version", type_ = "string", json_path = ".status.version", description = "The Kubernetes version of new workers."),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Held", type_ = "boolean", json_path = ".spec.holdVersion", priority = 1, description = "Whether the workers keep their version when the cluster is upgraded."),
-    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the condition Ready."),
-    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "What was found and what to do."),
-    validation = Rule::new("size(self.metadata.name) <= 50").message("a NodePool's name has at most 50 characters: the names of its machines contain it"),
-    validation = Rule::new("!self.metadata.name.contains('.')").message("a NodePool's name has no dots: the names of its machines contain it"),
+    printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the Ready condition."),
+    printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "A message that explains the state and what to do."),
+    validation = Rule::new("size(self.metadata.name) <= 50").message("a NodePool's name must have at most 50 characters, because it is part of the names of its machines"),
+    validation = Rule::new("!self.metadata.name.contains('.')").message("a NodePool's name must not contain dots, because it is part of the names of its machines"),
     validation = Rule::new("self.spec.clusterRef == oldSelf.spec.clusterRef").message("spec.clusterRef cannot be changed: workers do not move between clusters")
 )]
 #[serde(rename_all = "camelCase")]
@@ -49,8 +49,8 @@ use crate::labels::node_labels;
 pub struct NodePoolSpec {
     /// The `DevCluster` of the workers, in the same namespace.
     pub cluster_ref: LocalReference,
-    /// In a clone, the workers of the snapshot with which the pool starts. After that, it scales to `replicas`. Nodes of the
-    /// snapshot that no pool takes are removed.
+    /// In a clone, the pool in the snapshot whose workers this pool starts with. The pool then scales to `replicas`.
+    /// Nodes of the snapshot that no pool refers to are removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<PoolSource>,
     /// The desired number of workers. Defaults to 1.
@@ -72,7 +72,7 @@ pub struct NodePoolSpec {
     /// Patches of kubeadm's configuration for these nodes, which are applied after those of the cluster. A
     /// change replaces the machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[x_kube(validation = ("!has(self.patches) || self.patches.all(p, p.target in ['JoinConfiguration', 'KubeletConfiguration'])", "a NodePool's patches are for JoinConfiguration or KubeletConfiguration: the other documents belong to the cluster"))]
+    #[x_kube(validation = ("!has(self.patches) || self.patches.all(p, p.target in ['JoinConfiguration', 'KubeletConfiguration'])", "a NodePool's patches must target JoinConfiguration or KubeletConfiguration: patch the other documents in the DevCluster"))]
     pub kubeadm: Option<KubeadmSettings>,
     /// Files that are written to these nodes before kubeadm runs, in addition to those of the cluster. A
     /// change replaces the machines.
@@ -138,8 +138,9 @@ pub struct RolloutStrategy {
     /// percentage, which is rounded up. Defaults to 1.
     #[serde(default = "IntOrPercent::one")]
     pub max_surge: IntOrPercent,
-    /// How many of `replicas` can be unavailable during a replacement, as a number or a percentage, which is
-    /// rounded down. Defaults to 0. Upgrades in place and changes of `cpus` or `memory` take at least one.
+    /// How many of `replicas` can be unavailable during a replacement, as a number or a percentage, which is rounded
+    /// down. Defaults to 0. In-place upgrades and changes of `cpus` or `memory` always make at least one worker
+    /// unavailable.
     #[serde(default = "IntOrPercent::zero")]
     pub max_unavailable: IntOrPercent,
 }
@@ -196,7 +197,7 @@ pub struct NodePoolStatus {
     /// The conditions of the pool. `Ready` summarizes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// One word for the state of the pool, for display only. Use the conditions in scripts.
+    /// A one-word summary of the state of the pool, for display only. Use the conditions in scripts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
     /// The number of machines.

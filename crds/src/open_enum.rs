@@ -73,7 +73,7 @@ macro_rules! open_enum {
                 let known = Self::ALL.iter().copied().find(|known| known.as_str() == text);
                 known.or_else(|| $crate::UnknownValue::new(&text).map(Self::Other)).ok_or_else(|| {
                     let max = $crate::open_enum::MAX_LENGTH;
-                    serde::de::Error::custom(format!("found {text:?}, expected at most {max} bytes"))
+                    serde::de::Error::custom(format!("invalid value {text:?}: must be at most {max} bytes"))
                 })
             }
         }
@@ -108,6 +108,6 @@ mod tests {
     fn unknown_value_has_at_most_63_bytes() {
         assert!(from_value::<PowerState>(json!("x".repeat(63))).is_ok());
         let error = from_value::<PowerState>(json!("x".repeat(64))).unwrap_err().to_string();
-        assert!(error.contains("expected at most 63 bytes"), "{error}");
+        assert!(error.contains("must be at most 63 bytes"), "{error}");
     }
 }

@@ -40,7 +40,7 @@ const MESSAGES: [(&str, &str); 22] = [
         "_default, or a host with an optional port and without a scheme, such as docker.io",
     ),
     ("^[-A-Za-z0-9.*:/", "one host, domain or IP range, such as .corp.example or 10.0.0.0/8"),
-    ("^[A-Za-z0-9][-A-Za-z0-9.+]", "one version of the chart and no range, such as 1.2.3"),
+    ("^[A-Za-z0-9][-A-Za-z0-9.+]", "an exact chart version instead of a range, such as 1.2.3"),
     (
         crate::labels::KEY,
         "a name of at most 63 characters with an optional DNS domain, such as tier or example.com/tier",

@@ -5,24 +5,26 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-/// A port of the computer that leads into a cluster.
+/// A port on your computer that is forwarded into a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PublishedPort {
-    /// The port on the computer.
+    /// The port on your computer.
     #[schemars(range(min = 1, max = 65535))]
     pub host_port: i32,
-    /// The port of a Service of type `LoadBalancer`, or else one on which a node accepts connections, such as a `nodePort` or the
-    /// `hostPort` of a pod.
+    /// The port in the cluster: a port of a Service of type `LoadBalancer`, or otherwise a port on which a node accepts
+    /// connections, such as a `nodePort` or the `hostPort` of a pod.
     #[schemars(range(min = 1, max = 65535))]
     pub port: i32,
-    /// The IP address of the computer that gets the port. If unset, it is `127.0.0.1`. With `0.0.0.0`, other computers reach the port.
+    /// The IP address on your computer to listen on. If unset, `127.0.0.1` is used. With `0.0.0.0`, other computers can
+    /// reach the port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = ("isIP(self)", "must be an IP address, such as 127.0.0.1 or 0.0.0.0"))]
     #[schemars(length(max = 45))]
     pub address: Option<String>,
-    /// The Service that gets the connections. It has the type `LoadBalancer` or `NodePort`, and `port` is one of its ports. If unset,
-    /// the first Service or pod that has the port gets them, for as long as it has the port.
+    /// The Service to forward connections to. It must have the type `LoadBalancer` or `NodePort`, and `port` must be
+    /// one of its ports. If unset, connections go to the first Service or pod that exposes the port, for as long as it
+    /// does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceReference>,
 }
@@ -33,7 +35,7 @@ pub struct ServiceReference {
     /// The name of the Service.
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
-    /// Its namespace in the child cluster. If unset, it is `default`.
+    /// The namespace of the Service in the child cluster. If unset, `default` is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub namespace: Option<String>,

@@ -8,20 +8,20 @@ use serde::{Deserialize, Serialize};
 use crate::api_server::ApiServer;
 use crate::common::{KubeadmSettings, MachineSize, NodeTaint};
 
-/// The part of a cluster's spec that reaches a running control plane only through a `ClusterUpgrade`.
+/// The settings in a cluster's spec that only a `ClusterUpgrade` can apply to a running control plane.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterSettings {
-    /// `spec.featureGates`.
+    /// The value of `spec.featureGates`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub feature_gates: BTreeMap<String, bool>,
-    /// `spec.apiServer`.
+    /// The value of `spec.apiServer`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_server: Option<ApiServer>,
-    /// `spec.kubeadm`.
+    /// The value of `spec.kubeadm`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubeadm: Option<KubeadmSettings>,
-    /// `spec.controlPlane.nodeTaints`.
+    /// The value of `spec.controlPlane.nodeTaints`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_taints: Option<Vec<NodeTaint>>,
     /// The size in `spec.controlPlane.machine`.
@@ -29,7 +29,7 @@ pub struct ClusterSettings {
     /// A digest of the permissions and the content of each file, by its path.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
-    /// No certificate of the control plane is older.
+    /// The time at or after which all certificates of the control plane were issued.
     pub certificates_issued_at: Time,
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 /// A check that must pass while the new control plane of an upgrade is monitored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = ("has(self.httpGet) != has(self.job)", "a check has either httpGet or job"))]
+#[x_kube(validation = ("has(self.httpGet) != has(self.job)", "exactly one of httpGet and job must be set"))]
 pub struct UpgradeCheck {
     /// The name of the check, unique within the upgrade.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
@@ -126,7 +126,7 @@ pub struct SoakBaseline {
     /// The number of container restarts of each control plane pod.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restarts: Vec<PodRestarts>,
-    /// The requests that the API server had answered. After a restart of the API server, the counts are 0.
+    /// The requests that the API server had served. After a restart of the API server, the counts are 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests: Option<RequestCounts>,
     /// The Jobs of checks that were started.
@@ -144,15 +144,15 @@ pub struct PodRestarts {
     pub count: i64,
 }
 
-/// The requests that an API server has answered since its start.
+/// The requests that an API server has served since its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestCounts {
     /// When the process of the API server started, in seconds since 1970. A restarted process counts from 0.
     pub process_started: i64,
-    /// The number of answered requests, without those that it forwarded to a Service or pod.
+    /// The number of served requests, without those that it forwarded to a Service or pod.
     pub total: i64,
-    /// The number of requests that the API server answered with an error of its own (5xx).
+    /// The number of requests to which the API server responded with an error of its own (5xx).
     pub failed: i64,
 }
 

@@ -26,7 +26,7 @@ spec:
       jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: Ready
       type: string
-    - description: One word for the state, for display only.
+    - description: A one-word summary of the state, for display only.
       jsonPath: .status.phase
       name: Phase
       type: string
@@ -38,7 +38,7 @@ spec:
       jsonPath: .status.machines
       name: Machines
       type: integer
-    - description: The data on the disks.
+    - description: The amount of data on the disks.
       jsonPath: .status.size
       name: Size
       type: string
@@ -49,17 +49,17 @@ spec:
       jsonPath: .status.expiresAt
       name: Expires
       type: string
-    - description: The host that has the disks.
+    - description: The host that stores the disks.
       jsonPath: .status.host
       name: Host
       priority: 1
       type: string
-    - description: The reason of the condition Ready.
+    - description: The reason of the Ready condition.
       jsonPath: .status.conditions[?(@.type=='Ready')].reason
       name: Reason
       priority: 1
       type: string
-    - description: What was found and what to do.
+    - description: A message that explains the state and what to do.
       jsonPath: .status.conditions[?(@.type=='Ready')].message
       name: Message
       priority: 1
@@ -68,13 +68,13 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          The disks of all machines of a DevCluster from one moment, with its keys and
-          specs.
+          A point-in-time copy of the disks of all machines of a DevCluster, together
+          with its keys and specs.
         properties:
           spec:
-            description: >-
-              The disks of all machines of a cluster from one moment, with its keys and
-              specs. It stays if the cluster is deleted.
+            description: |-
+              A point-in-time copy of the disks of all machines of a cluster, together with its keys and specs. A snapshot is kept
+              when its cluster is deleted.
             properties:
               clusterRef:
                 description: The `DevCluster` of which to take the snapshot, in the same namespace.
@@ -90,8 +90,10 @@ spec:
                 type: object
               expireAfter:
                 description: |-
-                  How long after it was taken the operator deletes the snapshot, such as `72h`. It warns a quarter of this time before, but at most
-                  an hour. You can change or remove the field at any time. If unset, the snapshot stays until you delete it.
+                  The time after which the operator deletes the snapshot, counted from when it was taken, such as `72h`. The
+                  operator emits a warning one hour before the deletion, or, if the duration is under four hours, when a quarter
+                  of it is left. You can change or remove the field at any time. If unset, the snapshot is kept until you delete
+                  it.
                 maxLength: 32
                 type: string
                 x-kubernetes-validations:
@@ -113,7 +115,7 @@ spec:
                 type: object
             type: object
             x-kubernetes-validations:
-            - message: "set clusterRef to the DevCluster of which to take the snapshot, such as {name: demo}, and do not set importHostRef beside it"
+            - message: "clusterRef must name the DevCluster to take the snapshot of, such as {name: demo}, and cannot be combined with importHostRef"
               rule: has(self.clusterRef) != has(self.importHostRef)
           status:
             default:
@@ -187,7 +189,7 @@ spec:
                 nullable: true
                 type: string
               host:
-                description: The `HypervisorHost` that has the disks.
+                description: The `HypervisorHost` that stores the disks.
                 nullable: true
                 type: string
               machines:
@@ -206,18 +208,18 @@ spec:
                 type: integer
               phase:
                 description: >-
-                  One word for the state of the snapshot, for display only. Use the conditions in
-                  scripts.
+                  A one-word summary of the state of the snapshot, for display only. Use the
+                  conditions in scripts.
                 nullable: true
                 type: string
               size:
                 description: |-
-                  The data on the disks, such as `3Gi`. It counts against the host's disk in full, even where the snapshot shares it with
-                  machines or other snapshots.
+                  The amount of data on the disks, such as `3Gi`. The full amount counts against the host's disk capacity, even if
+                  the snapshot shares blocks with machines or other snapshots.
                 nullable: true
                 type: string
               takenAt:
-                description: When the snapshot was complete.
+                description: When the snapshot was completed.
                 format: date-time
                 nullable: true
                 type: string

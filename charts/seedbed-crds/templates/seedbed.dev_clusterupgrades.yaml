@@ -30,7 +30,7 @@ spec:
       jsonPath: .spec.version
       name: To
       type: string
-    - description: One word for the state, for display only.
+    - description: A one-word summary of the state, for display only.
       jsonPath: .status.phase
       name: Phase
       type: string
@@ -55,12 +55,12 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: The reason of the condition Succeeded.
+    - description: The reason of the Succeeded condition.
       jsonPath: .status.conditions[?(@.type=='Succeeded')].reason
       name: Reason
       priority: 1
       type: string
-    - description: What was found and what to do.
+    - description: A message that explains the state and what to do.
       jsonPath: .status.conditions[?(@.type=='Succeeded')].message
       name: Message
       priority: 1
@@ -209,7 +209,7 @@ spec:
                   - name
                   type: object
                   x-kubernetes-validations:
-                  - message: a check has either httpGet or job
+                  - message: exactly one of httpGet and job must be set
                     rule: has(self.httpGet) != has(self.job)
                 maxItems: 16
                 type: array
@@ -239,8 +239,8 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               keepSnapshot:
                 description: |-
-                  If true, the upgrade first takes a `ClusterSnapshot`, to which a `ClusterRestore` can return even after `Commit`. The
-                  snapshot stays until you delete it. `spec.upgrade.keepSnapshot` of the `DevCluster` has the same effect.
+                  If true, the upgrade first takes a `ClusterSnapshot`, which you can restore even after `Commit`. The snapshot is
+                  kept until you delete it. `spec.upgrade.keepSnapshot` of the `DevCluster` has the same effect.
                 type: boolean
               onFailureAfterCommit:
                 default: Stall
@@ -253,9 +253,9 @@ spec:
                 - RestoreSnapshot
                 type: string
               renewCertificates:
-                description: >-
-                  If true when the upgrade starts, it renews the certificates of the control
-                  plane, and applies no changed settings.
+                description: |-
+                  If true when the upgrade starts, the upgrade renews the certificates of the control plane and does not apply
+                  changed settings.
                 type: boolean
               skipPreflight:
                 description: |-
@@ -304,8 +304,9 @@ spec:
                     duration('0s')
               version:
                 description: |-
-                  The Kubernetes version to upgrade to: a newer patch of the cluster's minor version, or any patch of
-                  the next minor version. With the version that the cluster runs, the upgrade only applies the changed settings of its spec.
+                  The Kubernetes version to upgrade to: a newer patch of the cluster's minor version, or any patch of the next
+                  minor version. If this is the version that the cluster already runs, the upgrade only applies the changed
+                  settings of its spec.
                 maxLength: 20
                 type: string
                 x-kubernetes-validations:
@@ -316,11 +317,11 @@ spec:
             - version
             type: object
             x-kubernetes-validations:
-            - message: "spec.edit needs dryRun: to apply it, edit the DevCluster"
+            - message: "spec.edit requires spec.dryRun: to apply the change, edit the DevCluster"
               rule: "!has(self.edit) || self.dryRun"
-            - message: "spec.cancel has nothing to cancel with dryRun: delete the ClusterUpgrade"
+            - message: "spec.cancel cannot be combined with spec.dryRun, because a dry run changes nothing: delete the ClusterUpgrade instead"
               rule: "!self.dryRun || !self.cancel"
-            - message: "VersionPath, Skew and Release cannot be skipped: no upgrade can be carried out against them"
+            - message: "VersionPath, Skew and Release cannot be skipped: an upgrade cannot succeed if these checks fail"
               rule: "!has(self.skipPreflight) || !self.skipPreflight.exists(c, c in ['VersionPath', 'Skew', 'Release'])"
           status:
             default:
@@ -400,7 +401,7 @@ spec:
                       maxLength: 63
                       type: string
                     message:
-                      description: What was found, what was expected, and what to do.
+                      description: A description of the problem, and what to do about it.
                       type: string
                     object:
                       description: The kind and name of the affected object.
@@ -436,8 +437,8 @@ spec:
                 type: integer
               phase:
                 description: >-
-                  One word for the state of the upgrade, for display only. Use the conditions in
-                  scripts.
+                  A one-word summary of the state of the upgrade, for display only. Use the
+                  conditions in scripts.
                 nullable: true
                 type: string
               pointOfNoReturn:
@@ -456,9 +457,9 @@ spec:
                     description: A description of the cause.
                     type: string
                   revertedDisks:
-                    description: |-
-                      The names of the machines whose disks were reverted to the time of the snapshot, because the snapshot
-                      itself was unusable.
+                    description: >-
+                      The names of the machines whose disks were reverted to their checkpoints,
+                      because the etcd backup was unusable.
                     items:
                       type: string
                     type: array
@@ -468,8 +469,8 @@ spec:
                     type: string
                   writesLostSince:
                     description: >-
-                      If the snapshot is restored, the time since which writes to the cluster's API
-                      are lost.
+                      If the etcd backup is restored, the time since which writes to the cluster's
+                      API are lost.
                     format: date-time
                     nullable: true
                     type: string
@@ -570,14 +571,14 @@ spec:
                           type: array
                         requests:
                           description: >-
-                            The requests that the API server had answered. After a restart of the API
-                            server, the counts are 0.
+                            The requests that the API server had served. After a restart of the API server,
+                            the counts are 0.
                           nullable: true
                           properties:
                             failed:
                               description: >-
-                                The number of requests that the API server answered with an error of its own
-                                (5xx).
+                                The number of requests to which the API server responded with an error of its
+                                own (5xx).
                               format: int64
                               type: integer
                             processStarted:
@@ -588,8 +589,8 @@ spec:
                               type: integer
                             total:
                               description: >-
-                                The number of answered requests, without those that it forwarded to a Service
-                                or pod.
+                                The number of served requests, without those that it forwarded to a Service or
+                                pod.
                               format: int64
                               type: integer
                           required:
@@ -648,8 +649,8 @@ spec:
                       type: string
                     unhealthySince:
                       description: >-
-                        Since when the cluster has been unhealthy. Only set while a step monitors the
-                        cluster.
+                        The time at which the cluster became unhealthy. Set only while a step monitors
+                        the cluster.
                       format: date-time
                       nullable: true
                       type: string
@@ -689,7 +690,7 @@ spec:
           rule: self.spec.clusterRef == oldSelf.spec.clusterRef
         - message: "spec.version cannot be changed: create another ClusterUpgrade"
           rule: self.spec.version == oldSelf.spec.version
-        - message: "spec.keepSnapshot cannot be set later, because the snapshot is taken first: create another ClusterUpgrade"
+        - message: "spec.keepSnapshot cannot be set later, because the snapshot is taken when the upgrade starts: create another ClusterUpgrade"
           rule: "!has(self.spec.keepSnapshot) || !self.spec.keepSnapshot || has(oldSelf.spec.keepSnapshot) && oldSelf.spec.keepSnapshot"
         - message: "spec.dryRun cannot be changed: create another ClusterUpgrade"
           rule: self.spec.dryRun == oldSelf.spec.dryRun

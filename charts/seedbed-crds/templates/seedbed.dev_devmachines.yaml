@@ -34,7 +34,7 @@ spec:
       jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: Ready
       type: string
-    - description: One word for the state, for display only.
+    - description: A one-word summary of the state, for display only.
       jsonPath: .status.phase
       name: Phase
       type: string
@@ -63,12 +63,12 @@ spec:
       name: ProviderID
       priority: 1
       type: string
-    - description: The reason of the condition Ready.
+    - description: The reason of the Ready condition.
       jsonPath: .status.conditions[?(@.type=='Ready')].reason
       name: Reason
       priority: 1
       type: string
-    - description: What was found and what to do.
+    - description: A message that explains the state and what to do.
       jsonPath: .status.conditions[?(@.type=='Ready')].message
       name: Message
       priority: 1
@@ -109,8 +109,8 @@ spec:
                 type: object
               machine:
                 description: >-
-                  The size with which the machine is created. `status.size` has its current
-                  processors and memory.
+                  The size with which the machine is created. `status.size` has its current CPUs
+                  and memory.
                 properties:
                   cpus:
                     default: 2
@@ -185,10 +185,10 @@ spec:
                         string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
                   mounts:
                     description: >-
-                      Directories of the host that the node sees. Snapshots do not contain their
-                      files.
+                      Directories of the host that are mounted on the node. Snapshots do not contain
+                      their files.
                     items:
-                      description: A directory of the host that a node sees.
+                      description: A directory of the host that is mounted on a node.
                       properties:
                         hostPath:
                           description: >-
@@ -212,7 +212,7 @@ spec:
                               /etc/example/a.conf
                             rule: >-
                               self.matches(r'^(/([^/.\x00-\x1f][^/\x00-\x1f]*|\.[^/.\x00-\x1f][^/\x00-\x1f]*|\.\.[^/\x00-\x1f]+))+$')
-                          - message: "belongs to the node, which needs or cleans it: choose another directory, such as /src"
+                          - message: "the node itself uses or cleans up this directory: choose another directory, such as /src"
                             rule: "!self.matches('^/(etc(/kubernetes)?|opt|usr(/local)?|var(/lib|/log)?)$|^/(dev|proc|sys|(var/)?run|(usr/(local/)?)?(s?bin|lib|lib64)|opt/cni|(var/)?tmp|etc/(seedbed|systemd|kubernetes/(pki|manifests|tmp))|var/lib/(containerd|etcd|kubelet|seedbed))(/|$)')"
                         readOnly:
                           description: If true, pods cannot change the directory.
@@ -290,21 +290,23 @@ spec:
                     minimum: 0.0
                     type: integer
                   controlPlaneCount:
-                    description: The number of control planes in the snapshot.
+                    description: The number of control plane nodes in the snapshot.
                     minimum: 0.0
                     type: integer
                   endpoint:
-                    description: The name or the address of the API server that they name.
+                    description: >-
+                      The DNS name or address of the API server that the configuration files on the
+                      disks contain.
                     maxLength: 253
                     type: string
                   etcdAddressIndex:
                     description: >-
-                      The position of the address of the control plane from whose data etcd is
+                      The position in the node CIDR of the control plane node from whose data etcd is
                       rebuilt.
                     minimum: 0.0
                     type: integer
                   ingressDomain:
-                    description: The DNS domain that Ingresses name.
+                    description: The DNS domain that the Ingresses in the snapshot use.
                     maxLength: 253
                     type: string
                   machineUID:
@@ -312,7 +314,7 @@ spec:
                     maxLength: 64
                     type: string
                   nodeCIDR:
-                    description: The node CIDR that the files on the disks name.
+                    description: The node CIDR that the configuration files on the disks contain.
                     maxLength: 64
                     type: string
                   nodeName:
@@ -412,8 +414,8 @@ spec:
                     type: integer
                   controlPlaneToken:
                     description: |-
-                      For a worker, the token of the control plane that it joined. If that control plane was recreated, its
-                      token differs, and it may not know the worker's node.
+                      For a worker, the job token of the control plane node that it joined. If that node was recreated, its token
+                      differs, and the API server may not know the worker's node.
                     nullable: true
                     type: string
                   finishedAt:
@@ -445,9 +447,9 @@ spec:
                 - token
                 type: object
               componentError:
-                description: >-
-                  The last error of the kubelet or of a static pod that keeps ending. The
-                  operator looks for one only while the node is not Ready.
+                description: |-
+                  The last error of the kubelet or of a static pod that is crash-looping. The operator checks for such errors only
+                  while the node is not Ready.
                 nullable: true
                 type: string
               conditions:
@@ -511,9 +513,9 @@ spec:
                 nullable: true
                 type: string
               images:
-                description: >-
-                  The last update of the images in `spec.images` and `spec.clusterImages` of the
-                  host. Absent if the node never got any.
+                description: |-
+                  The last update of the images in `spec.images` and `spec.clusterImages` of the host. Absent if the node has
+                  never pulled any of them.
                 nullable: true
                 properties:
                   failedAt:
@@ -590,8 +592,8 @@ spec:
                 type: integer
               phase:
                 description: >-
-                  One word for the state of the machine, for display only. Use the conditions in
-                  scripts.
+                  A one-word summary of the state of the machine, for display only. Use the
+                  conditions in scripts.
                 nullable: true
                 type: string
               powerState:
@@ -645,7 +647,7 @@ spec:
                 nullable: true
                 type: string
               size:
-                description: The processors and the memory that the host gives the machine.
+                description: The CPUs and the memory that the host gives the machine.
                 nullable: true
                 properties:
                   cpus:
@@ -676,7 +678,9 @@ spec:
         title: DevMachine
         type: object
         x-kubernetes-validations:
-        - message: "a DevMachine's name has no dots and at most 63 characters: it is the host name of the guest"
+        - message: >-
+            a DevMachine's name must have at most 63 characters and no dots, because it is
+            the hostname of the node
           rule: "!self.metadata.name.contains('.') && size(self.metadata.name) <= 63"
         - message: "only powerState and network in the spec of a DevMachine can be changed: for the other fields, change its NodePool or DevCluster"
           rule: >-

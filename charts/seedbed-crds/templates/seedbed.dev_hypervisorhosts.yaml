@@ -49,7 +49,7 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: Whether the host is closed for new clusters.
+    - description: Whether the host rejects new clusters.
       jsonPath: .spec.unschedulable
       name: Unschedulable
       priority: 1
@@ -64,12 +64,12 @@ spec:
       name: Hypervisor
       priority: 1
       type: string
-    - description: The reason of the condition Ready.
+    - description: The reason of the Ready condition.
       jsonPath: .status.conditions[?(@.type=='Ready')].reason
       name: Reason
       priority: 1
       type: string
-    - description: What was found and what to do.
+    - description: A message that explains the state and what to do.
       jsonPath: .status.conditions[?(@.type=='Ready')].message
       name: Message
       priority: 1
@@ -77,15 +77,20 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A machine that runs virtual machines, and how much of it they can use.
+        description: >-
+          A computer that runs the machines of clusters, and the share of its resources
+          that they can use.
         properties:
           spec:
-            description: A machine that runs virtual machines, and how much of it they can use.
+            description: >-
+              A computer that runs the machines of clusters, and the share of its resources
+              that they can use.
             properties:
               allowedMountPaths:
                 description: |-
-                  The directories of the host that machines can mount, with everything below them. Whoever can create a cluster here is root
-                  in them, and the host follows symbolic links in them. Existing machines keep their mounts.
+                  The directories of the host that machines can mount, including their subdirectories. Anyone who can create a
+                  cluster on this host has root access to these directories, and the host follows symbolic links in them. Existing
+                  machines keep their mounts.
                 items:
                   maxLength: 1024
                   type: string
@@ -96,9 +101,9 @@ spec:
                 type: array
               clusterImages:
                 description: |-
-                  Images that only the nodes of one cluster have, in place of an entry of `images` with the same name and tag. The nodes of a
-                  clone keep those that are on their disks while an entry has that name and tag. `kubectl seedbed image load --cluster` and
-                  `image remove` change the list.
+                  Images that are preloaded only on the nodes of one cluster. An entry overrides an entry of `images` with the
+                  same name and tag. The nodes of a clone keep the images on their disks as long as an entry has the same name and
+                  tag. `kubectl seedbed image load --cluster` and `image remove` change the list.
                 items:
                   description: An image for the nodes of one cluster.
                   properties:
@@ -135,8 +140,8 @@ spec:
                 type: array
               connectsPeers:
                 description: >-
-                  Whether the host's libvirt runs the hook `seedbed-peers`, without which
-                  clusters cannot be peers.
+                  Whether the host's libvirt runs the hook `seedbed-peers`, which is required for
+                  peering clusters.
                 type: boolean
               containerd:
                 description: |-
@@ -149,9 +154,7 @@ spec:
                     nullable: true
                     properties:
                       http:
-                        description: >-
-                          The URL of the proxy for registries with `http://`, without a user name and
-                          password.
+                        description: The URL of the proxy for `http://` registries, without a user name and password.
                         maxLength: 1024
                         nullable: true
                         type: string
@@ -163,7 +166,7 @@ spec:
                             self.matches(r'^https?://([A-Za-z0-9]([-A-Za-z0-9._]*[A-Za-z0-9])?|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?(/[-A-Za-z0-9._~%/]*)?$')
                       https:
                         description: >-
-                          The URL of the proxy for registries with `https://`, without a user name and
+                          The URL of the proxy for `https://` registries, without a user name and
                           password.
                         maxLength: 1024
                         nullable: true
@@ -294,9 +297,10 @@ spec:
                   rule: isIP(self) && ip(self).family() == 4
               images:
                 description: |-
-                  Images that every node on this host has, so that pods run them with any pull policy. Each is a full name with tag and digest,
-                  such as `docker.io/library/web:dev@sha256:2c26…`. Nodes pull them through the mirrors in `containerd`, and remove those that
-                  leave the list. `kubectl seedbed image load` and `image remove` change the list.
+                  Images that are preloaded on every node on this host, so that pods can use them with any pull policy. Each entry
+                  is a full name with tag and digest, such as `docker.io/library/web:dev@sha256:2c26…`. Nodes pull the images
+                  through the mirrors in `containerd`, and delete an image when it is removed from the list. `kubectl seedbed
+                  image load` and `image remove` change the list.
                 items:
                   maxLength: 512
                   type: string
@@ -321,14 +325,15 @@ spec:
                     type: string
                   routed:
                     description: |-
-                      Makes the machines of new clusters reachable from other computers, which an operator on another computer needs. If unset,
-                      their networks use NAT, and only the host reaches them. Existing clusters keep their networks.
+                      Makes the machines of new clusters reachable from other computers. This is required if the operator runs on
+                      another computer. If unset, the networks of clusters use NAT, and only the host can reach the machines. Existing
+                      clusters keep their networks.
                     nullable: true
                     properties:
                       interface:
                         description: |-
-                          The network interface of the host, such as `eth0`. Packets from and to machines pass only this one, so that the host keeps
-                          its clusters apart.
+                          The network interface of the host, such as `eth0`. Traffic from and to machines is forwarded only through this
+                          interface, which keeps the clusters on the host isolated from each other.
                         maxLength: 15
                         minLength: 1
                         type: string
@@ -393,8 +398,8 @@ spec:
                 type: integer
               memoryPerNamespace:
                 description: |-
-                  How much memory the machines of one namespace can have on this host, as a quantity. A lower limit stops no machine that
-                  exists. If unset, there is no such limit.
+                  The total memory that the machines of one namespace can use on this host, as a quantity. Lowering the limit does
+                  not stop existing machines. If unset, there is no limit.
                 maxLength: 20
                 nullable: true
                 x-kubernetes-int-or-string: true
@@ -405,9 +410,9 @@ spec:
                   rule: >-
                     string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
               namespaceSelector:
-                description: >-
-                  The namespaces that can create clusters on this host, by their labels. Clusters
-                  that exist stay. If unset, all can.
+                description: |-
+                  A label selector for the namespaces that can create clusters on this host. Existing clusters are not affected.
+                  If unset, all namespaces can.
                 nullable: true
                 properties:
                   matchExpressions:
@@ -440,7 +445,7 @@ spec:
                       - operator
                       type: object
                       x-kubernetes-validations:
-                      - message: "In and NotIn need values, and Exists and DoesNotExist take none, such as {key: team, operator: In, values: [web]}"
+                      - message: "values must be set for In and NotIn, and must be empty for Exists and DoesNotExist, such as {key: team, operator: In, values: [web]}"
                         rule: >-
                           (has(self.values) && size(self.values) > 0) == (self.operator in ['In',
                           'NotIn'])
@@ -455,7 +460,7 @@ spec:
                           must be empty, or letters, digits, -, _ and . that start and end with a letter
                           or digit, such as web-1
                         rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
-                    description: Labels that the object has to have, with these values.
+                    description: Labels that the object must have, with these values.
                     maxProperties: 64
                     type: object
                 type: object
@@ -466,7 +471,7 @@ spec:
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
-                - message: "must be an IPv4 range whose address is the first of it, such as 10.64.0.0/16 (IPv4 only: IPv6 and dual-stack are not supported)"
+                - message: "must be an IPv4 range in CIDR notation that starts at its network address, such as 10.64.0.0/16 (IPv4 only: IPv6 and dual-stack are not supported)"
                   rule: >-
                     isCIDR(self) && cidr(self).ip().family() == 4 && cidr(self) ==
                     cidr(self).masked()
@@ -505,8 +510,9 @@ spec:
                     string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
               simulated:
                 description: |-
-                  A simulated host for rehearsals and measurements. It only exists in the memory of seedbed-simulator,
-                  which runs on the operator's machine, and runs no real guests. Set either this field or `libvirt`.
+                  A simulated host for trying out workflows and for measurements. It exists only in the memory of
+                  seedbed-simulator, which runs on the same computer as the operator, and it runs no real guests. Set either this
+                  field or `libvirt`.
                 nullable: true
                 properties:
                   cpus:
@@ -640,8 +646,8 @@ spec:
                 type: string
               unschedulable:
                 description: >-
-                  If true, the host takes no new clusters. Those that it has keep running, and
-                  can get new machines.
+                  If true, the host accepts no new clusters. Its existing clusters keep running,
+                  and can still add machines.
                 type: boolean
             required:
             - nodeAddressRange
@@ -650,16 +656,16 @@ spec:
             - message: set exactly one of libvirt and simulated
               rule: has(self.libvirt) != has(self.simulated)
             - message: >-
-                libvirt.domainType lxc needs a libvirt.uri such as lxc:///system, and the other
-                types one such as qemu:///system
+                libvirt.domainType lxc requires a libvirt.uri such as lxc:///system, and the
+                other types require a URI such as qemu:///system
               rule: "!has(self.libvirt) || self.libvirt.uri.startsWith('lxc') == (self.libvirt.domainType == 'lxc')"
-            - message: "nodeAddressRange of a simulated host must be within 127.0.0.0/8 and without 127.0.0.1, such as 127.64.0.0/12: its clusters are reached on this machine's loopback"
+            - message: "nodeAddressRange of a simulated host must be within 127.0.0.0/8 and must not contain 127.0.0.1, such as 127.64.0.0/12: simulated clusters listen on the loopback interface"
               rule: "!has(self.simulated) || !isCIDR(self.nodeAddressRange) || (cidr('127.0.0.0/8').containsCIDR(self.nodeAddressRange) && !cidr(self.nodeAddressRange).containsIP('127.0.0.1'))"
             - message: "nodeAddressRange of a libvirt host must be outside of 127.0.0.0/8, such as 10.64.0.0/16: machines cannot have loopback addresses"
               rule: >-
                 has(self.simulated) || !isCIDR(self.nodeAddressRange) ||
                 !cidr('127.0.0.0/8').containsCIDR(self.nodeAddressRange)
-            - message: "the kind of a host cannot be changed: what is on the one is not on the other; create another HypervisorHost"
+            - message: "a host cannot be changed between libvirt and simulated, because its machines cannot move: create another HypervisorHost"
               rule: has(self.simulated) == has(oldSelf.simulated)
           status:
             default:
@@ -805,7 +811,9 @@ spec:
         title: HypervisorHost
         type: object
         x-kubernetes-validations:
-        - message: "a HypervisorHost's name has at most 63 characters: it is part of the nodes' provider IDs"
+        - message: >-
+            a HypervisorHost's name must have at most 63 characters, because it is part of
+            the nodes' provider IDs
           rule: "!self.metadata.name.contains('/') && size(self.metadata.name) <= 63"
     served: true
     storage: true

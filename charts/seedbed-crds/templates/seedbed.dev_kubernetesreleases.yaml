@@ -37,12 +37,12 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: The reason of the condition Ready.
+    - description: The reason of the Ready condition.
       jsonPath: .status.conditions[?(@.type=='Ready')].reason
       name: Reason
       priority: 1
       type: string
-    - description: What was found and what to do.
+    - description: A message that explains the state and what to do.
       jsonPath: .status.conditions[?(@.type=='Ready')].message
       name: Message
       priority: 1
@@ -61,7 +61,7 @@ spec:
             properties:
               architecture:
                 default: amd64
-                description: The processor architecture of the machines. Currently, all hosts are `amd64`.
+                description: The CPU architecture of the machines. Currently, all hosts are `amd64`.
                 enum:
                 - amd64
                 - arm64
@@ -131,8 +131,8 @@ spec:
                           rule: self == oldSelf
                       url:
                         description: |-
-                          The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
-                          operator's machine.
+                          The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the computer
+                          that runs the operator.
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
@@ -162,8 +162,8 @@ spec:
                           rule: self == oldSelf
                       url:
                         description: |-
-                          The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
-                          operator's machine.
+                          The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the computer
+                          that runs the operator.
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
@@ -195,8 +195,8 @@ spec:
                           rule: self == oldSelf
                       url:
                         description: |-
-                          The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
-                          operator's machine.
+                          The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the computer
+                          that runs the operator.
                         maxLength: 2048
                         type: string
                         x-kubernetes-validations:
@@ -220,11 +220,9 @@ spec:
                 - disk
                 type: object
                 x-kubernetes-validations:
-                - message: >-
-                    kernel and initrd are given together (the host loads them) or not at all (the
-                    disk's own boot loader does)
+                - message: "kernel and initrd must be set together: set both to let the host load them, or neither to use the boot loader on the disk"
                   rule: has(self.kernel) == has(self.initrd)
-                - message: "kernelArguments need a kernel: without one the disk's own boot loader decides them"
+                - message: "kernelArguments requires kernel: otherwise the boot loader on the disk sets the arguments"
                   rule: "!has(self.kernelArguments) || has(self.kernel)"
               upgradeDisk:
                 description: |-
@@ -246,8 +244,8 @@ spec:
                       rule: self == oldSelf
                   url:
                     description: |-
-                      The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the
-                      operator's machine.
+                      The URL from which the operator reads the file: `http://`, `https://`, or `file://` for a file on the computer
+                      that runs the operator.
                     maxLength: 2048
                     type: string
                     x-kubernetes-validations:

@@ -26,7 +26,7 @@ spec:
       jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: Ready
       type: string
-    - description: One word for the state, for display only.
+    - description: A one-word summary of the state, for display only.
       jsonPath: .status.phase
       name: Phase
       type: string
@@ -54,12 +54,12 @@ spec:
       name: Held
       priority: 1
       type: boolean
-    - description: The reason of the condition Ready.
+    - description: The reason of the Ready condition.
       jsonPath: .status.conditions[?(@.type=='Ready')].reason
       name: Reason
       priority: 1
       type: string
-    - description: What was found and what to do.
+    - description: A message that explains the state and what to do.
       jsonPath: .status.conditions[?(@.type=='Ready')].message
       name: Message
       priority: 1
@@ -106,8 +106,8 @@ spec:
                       type: string
                     contentFrom:
                       description: |-
-                        The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot be a key or
-                        a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
+                        The Secret that contains the text of the file. Use it for text that must not be in the spec. It cannot refer to
+                        a private key or a kubeconfig of a cluster. Kubernetes limits a Secret to 1 MiB.
                       nullable: true
                       properties:
                         key:
@@ -133,7 +133,7 @@ spec:
                           must be an absolute path without empty parts, . and .., such as
                           /etc/example/a.conf
                         rule: self.matches(r'^(/([^/.\x00][^/\x00]*|\.[^/.\x00][^/\x00]*|\.\.[^/\x00]+))+$')
-                      - message: "belongs to Seedbed, kubeadm or the system, which would replace the file: choose another path"
+                      - message: "this path is managed by Seedbed, kubeadm or the operating system, which would overwrite the file: choose another path"
                         rule: "!self.matches('^(/dev|/proc|/sys|(/var)?/run/seedbed|/etc/seedbed|/var/lib/(containerd|etcd|seedbed))/|^/etc/kubernetes/(((super-)?admin|(bootstrap-)?kubelet|controller-manager|scheduler)[.]conf|manifests/(etcd|kube-(apiserver|controller-manager|scheduler))[.]yaml)$|^/etc/kubernetes/pki/(((front-proxy-|etcd/)?ca|apiserver(-etcd-client|-kubelet-client)?|front-proxy-client|etcd/(server|peer|healthcheck-client))[.](crt|key)|sa[.](key|pub))$|^/etc/keepalived/(keepalived[.]conf|check-api-server)$|^/var/lib/kubelet/(pki/|(instance-)?config[.]yaml$|kubeadm-flags[.]env$)|/([0-9]+-)?seedbed[^/]*$')"
                     permissions:
                       description: The permissions in octal notation. Defaults to `0644`.
@@ -146,7 +146,7 @@ spec:
                   - path
                   type: object
                   x-kubernetes-validations:
-                  - message: a file has either content or contentFrom
+                  - message: exactly one of content and contentFrom must be set
                     rule: has(self.content) != has(self.contentFrom)
                 maxItems: 64
                 type: array
@@ -202,7 +202,7 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-validations:
-                - message: "a NodePool's patches are for JoinConfiguration or KubeletConfiguration: the other documents belong to the cluster"
+                - message: "a NodePool's patches must target JoinConfiguration or KubeletConfiguration: patch the other documents in the DevCluster"
                   rule: "!has(self.patches) || self.patches.all(p, p.target in ['JoinConfiguration', 'KubeletConfiguration'])"
               localVolumePolicy:
                 default: Protect
@@ -295,10 +295,10 @@ spec:
                         string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
                   mounts:
                     description: >-
-                      Directories of the host that the node sees. Snapshots do not contain their
-                      files.
+                      Directories of the host that are mounted on the node. Snapshots do not contain
+                      their files.
                     items:
-                      description: A directory of the host that a node sees.
+                      description: A directory of the host that is mounted on a node.
                       properties:
                         hostPath:
                           description: >-
@@ -322,7 +322,7 @@ spec:
                               /etc/example/a.conf
                             rule: >-
                               self.matches(r'^(/([^/.\x00-\x1f][^/\x00-\x1f]*|\.[^/.\x00-\x1f][^/\x00-\x1f]*|\.\.[^/\x00-\x1f]+))+$')
-                          - message: "belongs to the node, which needs or cleans it: choose another directory, such as /src"
+                          - message: "the node itself uses or cleans up this directory: choose another directory, such as /src"
                             rule: "!self.matches('^/(etc(/kubernetes)?|opt|usr(/local)?|var(/lib|/log)?)$|^/(dev|proc|sys|(var/)?run|(usr/(local/)?)?(s?bin|lib|lib64)|opt/cni|(var/)?tmp|etc/(seedbed|systemd|kubernetes/(pki|manifests|tmp))|var/lib/(containerd|etcd|kubelet|seedbed))(/|$)')"
                         readOnly:
                           description: If true, pods cannot change the directory.
@@ -360,8 +360,8 @@ spec:
                     self.all(key,
                     key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                 - message: >-
-                    kubernetes.io/arch, kubernetes.io/hostname and kubernetes.io/os belong to the
-                    kubelet, which would set them again
+                    kubernetes.io/arch, kubernetes.io/hostname and kubernetes.io/os are set by the
+                    kubelet and cannot be overridden
                   rule: >-
                     self.all(key, !(key in ['kubernetes.io/arch', 'kubernetes.io/hostname',
                     'kubernetes.io/os']))
@@ -437,12 +437,12 @@ spec:
                 type: integer
               source:
                 description: |-
-                  In a clone, the workers of the snapshot with which the pool starts. After that, it scales to `replicas`. Nodes of the
-                  snapshot that no pool takes are removed.
+                  In a clone, the pool in the snapshot whose workers this pool starts with. The pool then scales to `replicas`.
+                  Nodes of the snapshot that no pool refers to are removed.
                 nullable: true
                 properties:
                   pool:
-                    description: The name of a pool in the snapshot that `spec.source` of the cluster names.
+                    description: The name of a pool in the snapshot that the cluster's `spec.source` refers to.
                     maxLength: 50
                     minLength: 1
                     type: string
@@ -467,8 +467,9 @@ spec:
                   maxUnavailable:
                     default: 0
                     description: |-
-                      How many of `replicas` can be unavailable during a replacement, as a number or a percentage, which is
-                      rounded down. Defaults to 0. Upgrades in place and changes of `cpus` or `memory` take at least one.
+                      How many of `replicas` can be unavailable during a replacement, as a number or a percentage, which is rounded
+                      down. Defaults to 0. In-place upgrades and changes of `cpus` or `memory` always make at least one worker
+                      unavailable.
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: must be a number from 0 to 200 or a percentage from 0% to 100%
@@ -558,8 +559,8 @@ spec:
                 type: integer
               phase:
                 description: >-
-                  One word for the state of the pool, for display only. Use the conditions in
-                  scripts.
+                  A one-word summary of the state of the pool, for display only. Use the
+                  conditions in scripts.
                 nullable: true
                 type: string
               readyReplicas:
@@ -591,9 +592,13 @@ spec:
         title: NodePool
         type: object
         x-kubernetes-validations:
-        - message: "a NodePool's name has at most 50 characters: the names of its machines contain it"
+        - message: >-
+            a NodePool's name must have at most 50 characters, because it is part of the
+            names of its machines
           rule: size(self.metadata.name) <= 50
-        - message: "a NodePool's name has no dots: the names of its machines contain it"
+        - message: >-
+            a NodePool's name must not contain dots, because it is part of the names of its
+            machines
           rule: "!self.metadata.name.contains('.')"
         - message: "spec.clusterRef cannot be changed: workers do not move between clusters"
           rule: self.spec.clusterRef == oldSelf.spec.clusterRef

@@ -33,7 +33,7 @@ fn generate() -> Result<Vec<(String, String)>, Box<dyn std::error::Error>> {
 fn write(folder: &std::path::Path) -> Result<(), Box<dyn std::error::Error>> {
     // An unsupported option must not become a folder.
     if folder.as_os_str().as_encoded_bytes().starts_with(b"-") {
-        return Err("not a folder; usage: crdgen [FOLDER]".into());
+        return Err("not a directory; usage: crdgen [DIRECTORY]".into());
     }
     std::fs::create_dir_all(folder)?;
     for (name, text) in generate()? {

@@ -66,13 +66,17 @@ fn clusters() -> Vec<InvalidObject> {
             ),
             &["spec.ports", "the same hostPort and address"],
         ),
-        ("a host and a selector of hosts", wrong(json!({"hostSelector": {}})), &["set either hostRef"]),
+        (
+            "a host and a selector of hosts",
+            wrong(json!({"hostSelector": {}})),
+            &["hostRef and hostSelector cannot both be set"],
+        ),
         (
             "a selector without values",
             wrong(
                 json!({"hostRef": null, "hostSelector": {"matchExpressions": [{"key": "a", "operator": "In"}]}}),
             ),
-            &["spec.hostSelector.matchExpressions[0]", "In and NotIn need values"],
+            &["spec.hostSelector.matchExpressions[0]", "values must be set for In and NotIn"],
         ),
         (
             "a host without a name",
@@ -157,7 +161,7 @@ fn clusters() -> Vec<InvalidObject> {
         (
             "a cluster with a dot in its name",
             with(cluster("my.cluster", "local"), &json!({})),
-            &["a DevCluster's name has no dots"],
+            &["a DevCluster's name must not contain dots"],
         ),
         ("a cluster with a long name", with(cluster(&long, "local"), &json!({})), &["at most 40 characters"]),
         (
@@ -175,7 +179,7 @@ fn clusters() -> Vec<InvalidObject> {
             wrong(
                 json!({"addons": [{"name": "web", "chart": "https://charts.example/web-1.2.3.tgz", "version": "2.0.0"}]}),
             ),
-            &["spec.addons[0]", "version needs a chart with an oci:// URL"],
+            &["spec.addons[0]", "version requires a chart with an oci:// URL"],
         ),
         (
             "an add-on with the name of the pod network",
@@ -183,7 +187,7 @@ fn clusters() -> Vec<InvalidObject> {
                 "cni": {"type": "Cilium"},
                 "addons": [{"name": "cilium", "chart": "oci://quay.io/cilium/charts/cilium"}],
             })),
-            &["addons contains the pod network"],
+            &["addons contains the CNI plugin"],
         ),
         (
             "a recovery from a worker",
@@ -195,7 +199,7 @@ fn clusters() -> Vec<InvalidObject> {
             wrong(
                 json!({"addons": [{"name": "a", "manifest": "https://a.example/a.yaml", "values": {"a": 1}}]}),
             ),
-            &["a manifest has neither chart nor values"],
+            &["manifest cannot be combined with chart or values"],
         ),
         (
             "an unknown deletion policy",
@@ -293,7 +297,7 @@ fn networks() -> Vec<InvalidObject> {
         (
             "a pod CIDR with host bits",
             wrong(json!({"podCIDR": "10.244.0.1/16"})),
-            &["spec.network.podCIDR", "whose address is the first of it"],
+            &["spec.network.podCIDR", "that starts at its network address"],
         ),
         (
             "an IPv6 pod CIDR",
@@ -429,19 +433,19 @@ fn nodes() -> Vec<InvalidObject> {
         (
             "a node label that belongs to the kubelet",
             wrong(json!({"controlPlane": {"nodeLabels": {"kubernetes.io/hostname": "a"}}})),
-            &["spec.controlPlane.nodeLabels", "belong to the kubelet"],
+            &["spec.controlPlane.nodeLabels", "are set by the kubelet"],
         ),
         (
             "a file with two contents",
             wrong(
                 json!({"files": [{"path": "/a", "content": "x", "contentFrom": {"name": "s", "key": "k"}}]}),
             ),
-            &["spec.files[0]", "either content or contentFrom"],
+            &["spec.files[0]", "exactly one of content and contentFrom"],
         ),
         (
             "a file without content",
             wrong(json!({"files": [{"path": "/a"}]})),
-            &["spec.files[0]", "either content or contentFrom"],
+            &["spec.files[0]", "exactly one of content and contentFrom"],
         ),
         (
             "a file with a relative path",
@@ -570,7 +574,7 @@ fn pools() -> Vec<InvalidObject> {
             wrong(json!({"clusterRef": null})),
             &["spec.clusterRef: Required value"],
         ),
-        ("a pool with a dot in its name", pool("a.b", "demo"), &["a NodePool's name has no dots"]),
+        ("a pool with a dot in its name", pool("a.b", "demo"), &["a NodePool's name must not contain dots"]),
     ]
 }
 
@@ -586,7 +590,11 @@ fn machine(name: &str) -> Value {
 }
 
 fn machines() -> Vec<InvalidObject> {
-    vec![("a machine whose name is no host name", machine("a.b"), &["a DevMachine's name has no dots"])]
+    vec![(
+        "a machine whose name is no host name",
+        machine("a.b"),
+        &["a DevMachine's name must have at most 63 characters and no dots"],
+    )]
 }
 
 fn simulated_hosts() -> Vec<InvalidObject> {
@@ -610,7 +618,7 @@ fn simulated_hosts() -> Vec<InvalidObject> {
         (
             "a simulated host with the address 127.0.0.1",
             wrong(json!({"nodeAddressRange": "127.0.0.0/16"})),
-            &["spec", "without 127.0.0.1"],
+            &["spec", "must not contain 127.0.0.1"],
         ),
         (
             "a duration without a unit",
@@ -645,7 +653,7 @@ async fn changed_host_type(ctx: TestContext) {
         .patch("HypervisorHost", "kind-that-changes", &change)
         .await
         .expect_err("the API server accepted the object");
-    assert!(message.contains("the kind of a host cannot be changed"), "{message}");
+    assert!(message.contains("cannot be changed between libvirt and simulated"), "{message}");
     objects.delete("HypervisorHost", "kind-that-changes").await;
 }
 
@@ -723,12 +731,12 @@ fn releases() -> Vec<InvalidObject> {
         (
             "a kernel without initrd",
             wrong(json!({"guestImage": {"kernel": artifact}})),
-            &["spec.guestImage", "kernel and initrd are given together"],
+            &["spec.guestImage", "kernel and initrd must be set together"],
         ),
         (
             "kernel arguments without a kernel",
             wrong(json!({"guestImage": {"kernelArguments": "quiet"}})),
-            &["spec.guestImage", "kernelArguments need a kernel"],
+            &["spec.guestImage", "kernelArguments requires kernel"],
         ),
         (
             "kernel arguments with a control character",
@@ -795,7 +803,7 @@ fn upgrades() -> Vec<InvalidObject> {
         (
             "a dry run with spec.cancel",
             wrong(json!({"dryRun": true, "cancel": true})),
-            &["spec.cancel has nothing to cancel with dryRun"],
+            &["spec.cancel cannot be combined with spec.dryRun"],
         ),
         (
             "an upgrade with an invalid soak time",
@@ -805,14 +813,14 @@ fn upgrades() -> Vec<InvalidObject> {
         (
             "a check without httpGet and job",
             wrong(json!({"checks": [{"name": "a"}]})),
-            &["spec.checks[0]", "a check has either httpGet or job"],
+            &["spec.checks[0]", "exactly one of httpGet and job"],
         ),
         (
             "a check with both httpGet and job",
             wrong(json!({"checks": [{
                 "name": "a", "httpGet": {"service": {"name": "web", "port": 80}}, "job": {"template": {"spec": {}}},
             }]})),
-            &["spec.checks[0]", "a check has either httpGet or job"],
+            &["spec.checks[0]", "exactly one of httpGet and job"],
         ),
         (
             "two checks with the same name",
@@ -962,7 +970,7 @@ async fn changed_initialized_cluster(ctx: TestContext) {
         (json!({"hostRef": {"name": "other"}}), "spec.hostRef cannot be changed"),
         (
             json!({"controlPlane": {"machine": {"memory": "4Gi"}}}),
-            "of spec.controlPlane, only replicas, recoverFrom and localVolumePolicy can be changed",
+            "only replicas, recoverFrom and localVolumePolicy in spec.controlPlane can be changed",
         ),
         (
             json!({"controlPlane": {"machine": {"extraDisks": [{"name": "a", "size": "1Gi"}]}}}),

@@ -15,10 +15,11 @@ use crate::markdown::{NOTICE, code, list, table};
 pub fn page(definitions: &[CustomResourceDefinition]) -> Result<Page, Box<dyn Error>> {
     let enums = Enums::all();
     let mut text = format!(
-        "{NOTICE}# API reference\n\nGroup `{}`, version `{}`. All kinds are in the category `seedbed`: `kubectl --context seed get seedbed -A`.\n\
-         The API server checks the rules when you apply an object. The operator checks everything that depends on other objects, and\n\
-         reports it in [conditions](conditions.md).\n\n\
-         A status can contain values that are not listed here, because later versions can add some. Clients must accept them.\n\n",
+        "{NOTICE}# API reference\n\nThis page describes the fields of Seedbed's custom resources, which have the API group `{}` and the version `{}`.\n\
+         All kinds are in the category `seedbed`, so `kubectl --context seed get seedbed -A` lists all objects.\n\n\
+         The API server checks the validation rules on this page when you apply an object. The operator validates everything that depends on\n\
+         other objects, and reports problems in [conditions](conditions.md).\n\n\
+         A status can contain values that are not listed here, because newer Seedbed versions can add values. Clients must accept unknown values.\n\n",
         seedbed_crds::GROUP,
         seedbed_crds::VERSION
     );
