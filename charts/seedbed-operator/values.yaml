@@ -6,7 +6,7 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# With more than one, leader election chooses the active one.
+# Number of operator replicas. With more than one, leader election chooses the active replica.
 replicas: 1
 
 libvirt:
@@ -16,7 +16,7 @@ libvirt:
   sshSecret: ""
 
 argocd:
-  # The namespace of an Argo CD in the seed cluster. The operator registers every Ready cluster with it.
+  # The namespace in which Argo CD runs in the seed cluster. If set, the operator registers every Ready cluster with Argo CD.
   namespace: ""
 
 log:
@@ -28,7 +28,7 @@ log:
 # Maximum number of concurrent reconciles per kind.
 concurrency: 16
 
-# docs/reference/measurements.md has the memory that the operator uses with 1000 clusters.
+# docs/reference/measurements.md shows how much memory the operator uses with 1000 clusters.
 resources:
   requests: {cpu: 50m, memory: 128Mi}
   limits: {memory: 512Mi}
@@ -41,5 +41,6 @@ podAnnotations: {}
 metrics:
   # Create a ServiceMonitor (needs the Prometheus operator).
   serviceMonitor: false
-  # More labels for the ServiceMonitor. By default, kube-prometheus-stack ignores one without `release: NAME-OF-ITS-HELM-RELEASE`.
+  # Additional labels for the ServiceMonitor. By default, kube-prometheus-stack only selects ServiceMonitors with the label
+  # `release: NAME-OF-ITS-HELM-RELEASE`.
   serviceMonitorLabels: {}

@@ -1,8 +1,8 @@
 -- Argo CD health of Seedbed's kinds:
 --   Progressing  the status is missing or belongs to an older generation, or the operator works on the object
---   Healthy      the condition Ready (of an upgrade or a restore: Succeeded) is True, or the ClusterUpgrade was cancelled
+--   Healthy      the condition Ready (of an upgrade or a restore: Succeeded) is True, or the ClusterUpgrade was canceled
 --   Suspended    a user chose this state, and only a user ends it: the cluster is paused or hibernated, a machine is halted, suspended or
---                isolated, the upgrade waits for its approval, the upgrade of the cluster was cancelled or undone by a restore, the cluster
+--                isolated, the upgrade waits for its approval, the upgrade of the cluster was canceled or undone by a restore, the cluster
 --                runs a newer version than its spec, or its control plane lacks a change of the commands
 --   Degraded     the condition Stalled is True (as in kstatus), or the object is no longer Ready, or its state is unknown, or an add-on
 --                has failed or is invalid

@@ -1,6 +1,6 @@
 # docs/reference/runbook.md has a section for each alert. The external label `seedbed_runbook` of Prometheus is the URL of that page.
-# What a user wanted causes no alert: paused and hibernated clusters, halted, suspended or isolated machines, and cancelled upgrades.
-# Only if etcd loses its quorum does an outage count, whoever caused it.
+# States that a user requested cause no alert: paused and hibernated clusters, halted, suspended or isolated machines, and canceled upgrades.
+# The exception is a loss of etcd's quorum, which causes an alert even if a user stopped the machines.
 # alerts_test.yaml tests the rules.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -30,7 +30,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: DevCluster {{ $labels.namespace }}/{{ $labels.name }} is no longer Ready
-            description: The cluster has not been Ready for 30 minutes. The message of its condition Ready names the cause.
+            description: The cluster has not been Ready for 30 minutes. The message of its Ready condition names the cause.
             runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedclusternotready'
         - alert: SeedbedControlPlaneUnknown
           expr: |
@@ -40,7 +40,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: The API server of DevCluster {{ $labels.namespace }}/{{ $labels.name }} is unreachable
-            description: The state of its nodes is unknown. The operator changes nothing until the API server answers.
+            description: The state of its nodes is unknown. The operator changes nothing until the API server responds.
             runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedcontrolplaneunknown'
         - alert: SeedbedAddonsNotReady
           expr: |
@@ -50,7 +50,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: An add-on of DevCluster {{ $labels.namespace }}/{{ $labels.name }} does not work
-            description: Helm has failed, the values of the add-on are too large, or its pods are not Ready. The message of the condition AddonsReady names the cause.
+            description: Helm has failed, the values of the add-on are too large, or its pods are not Ready. The message of the AddonsReady condition names the cause.
             runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedaddonsnotready'
         - alert: SeedbedPoolShort
           expr: |
@@ -81,7 +81,7 @@ spec:
           labels: {severity: info}
           annotations:
             summary: ClusterUpgrade {{ $labels.namespace }}/{{ $labels.name }} failed, and {{ $labels.cluster }} was rolled back to the old version
-            description: The message of its condition Succeeded names the cause. To try again, delete the ClusterUpgrade or change spec.version of the cluster. The alert ends when the ClusterUpgrade is deleted, or when another one to the same version is complete.
+            description: The message of its Succeeded condition names the cause. To try again, delete the ClusterUpgrade or change spec.version of the cluster. The alert resolves when the ClusterUpgrade is deleted, or when another upgrade to the same version completes.
             runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedupgraderolledback'
     # These need the targets of child clusters.
     - name: seedbed.health
@@ -103,7 +103,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: Node {{ $labels.machine }} of {{ $labels.namespace }}/{{ $labels.cluster }} has {{ $labels.condition }}
-            description: The kubelet evicts pods, and the node takes no new ones.
+            description: The kubelet evicts pods, and no new pods are scheduled on the node.
             runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbednodepressure'
         - alert: SeedbedApiServerErrors
           expr: |
@@ -113,7 +113,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.namespace }}/{{ $labels.cluster }} fail"
-            description: Its API server answers with status codes of 500 and above.
+            description: The cluster's API server responds with server errors (5xx).
             runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedapiservererrors'
         - alert: SeedbedEtcdAlmostFull
           expr: max by (namespace, cluster) (seedbed_etcd_size_bytes / seedbed_etcd_quota_bytes) > 0.8
@@ -121,14 +121,14 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: etcd of {{ $labels.namespace }}/{{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its quota
-            description: At the quota, the cluster refuses all writes.
+            description: When etcd reaches its quota, the cluster rejects all writes.
             runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedetcdalmostfull'
         - alert: SeedbedCertificateExpires
           expr: min by (namespace, cluster, certificate) (seedbed_certificate_expiry_timestamp_seconds{certificate!="kubelet"}) - time() < 30 * 86400
           labels: {severity: warning}
           annotations:
             summary: The certificate {{ $labels.certificate }} of {{ $labels.namespace }}/{{ $labels.cluster }} expires in {{ $value | humanizeDuration }}
-            description: After that, nothing can connect to the component.
+            description: After the certificate expires, clients cannot connect to the component.
             runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedcertificateexpires'
     - name: seedbed.hosts
       rules:
@@ -138,7 +138,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: Calls to hypervisor hosts fail ({{ $labels.operation }})
-            description: A host does not answer, or not in time. `kubectl --context seed get hypervisorhosts -o wide` shows which one.
+            description: A host is unreachable, or calls to it time out. `kubectl --context seed get hypervisorhosts -o wide` shows which one.
             runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedhostcallsfail'
         - alert: SeedbedOrphans
           expr: max by (name) (seedbed_hypervisorhost_orphans) > 0

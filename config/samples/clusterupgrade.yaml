@@ -1,6 +1,6 @@
 # Upgrades the cluster in devcluster.yaml. Watch the upgrade:
 #   kubectl --context seed get clusterupgrade demo-v1.36.3 --watch
-# Roll back, which is possible until the step Commit:
+# Roll back, which is possible until the Commit step:
 #   kubectl --context seed patch clusterupgrade demo-v1.36.3 --type merge --patch '{"spec": {"cancel": true}}'
 apiVersion: seedbed.dev/v1alpha1
 kind: ClusterUpgrade
@@ -9,4 +9,4 @@ spec:
   clusterRef: {name: demo}
   version: v1.36.3
   soak: 5m
-  approval: Automatic   # Manual: wait for `approved: true` before the step Commit
+  approval: Automatic   # Manual: wait for `approved: true` before the Commit step

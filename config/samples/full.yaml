@@ -1,4 +1,4 @@
-# A cluster with most settings. Those that devcluster.yaml does not have are optional. docs/reference/api.md explains them.
+# A cluster with most settings. All fields that are not in devcluster.yaml are optional. docs/reference/api.md explains them.
 apiVersion: v1
 kind: Secret
 metadata: {name: full-example, namespace: default}
@@ -56,7 +56,7 @@ spec:
   paused: false
   deletionPolicy: Snapshot
   finalSnapshot: {expireAfter: 168h}
-  upgrade:                      # upgrades wait before the step Commit, unless their version is approved
+  upgrade:                      # upgrades wait before the Commit step, unless their version is approved
     approval: Manual
     approvedVersion: v1.35.4
   upgradeHistoryLimit: 3

@@ -1,4 +1,5 @@
-# The spokes reach the hub, and the hub reaches them, but they do not reach each other. With different pod CIDRs, that includes the pods.
+# A hub cluster that is peered with spoke clusters. The hub and each spoke can reach each other, but the spokes cannot reach one another.
+# Because the clusters have different pod CIDRs, peers can also reach each other's pods.
 apiVersion: seedbed.dev/v1alpha1
 kind: DevCluster
 metadata: {name: hub, namespace: default}

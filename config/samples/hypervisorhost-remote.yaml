@@ -1,4 +1,4 @@
-# A remote host that the operator reaches by TLS. The storage pool has to exist. The operator needs a client certificate and a route to the
+# A remote host that the operator connects to over TLS. The storage pool must exist. The operator needs a client certificate and a route to the
 # addresses in nodeAddressRange.
 apiVersion: seedbed.dev/v1alpha1
 kind: HypervisorHost

@@ -1,4 +1,4 @@
-# A simulated host, for rehearsals with many clusters and for measurements. It exists only in the memory of seedbed-simulator and runs no
+# A simulated host, for experiments with many clusters and for measurements. It exists only in the memory of seedbed-simulator and runs no
 # guests. docs/contributing/simulated-hosts.md describes its limits.
 apiVersion: seedbed.dev/v1alpha1
 kind: HypervisorHost
