@@ -23,7 +23,9 @@ pub enum ReconcileError {
         source: kube::Error,
     },
     /// The object was changed after it was read. Nothing was written; the next reconcile reads it again.
-    #[error("{object}: changed by another client since it was read; nothing was written, it is read again")]
+    #[error(
+        "{object} was modified by another client; nothing was written, and the operator retries with the latest version"
+    )]
     Conflict { object: String },
     /// The object no longer exists.
     #[error("{object}: deleted in the meantime; nothing was written")]
@@ -200,7 +202,7 @@ mod tests {
         );
         assert_eq!(
             error.to_string(),
-            "DevCluster default/demo: write status: the API server answered 403: devclusters is forbidden"
+            "DevCluster default/demo: write status: the API server responded with 403: devclusters is forbidden"
         );
     }
 }

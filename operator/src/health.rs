@@ -109,7 +109,7 @@ impl Health {
         match state.role {
             Role::Starting => Err("starting: waiting for the API server and the CRDs".to_owned()),
             Role::Stopping => Err("stopping".to_owned()),
-            Role::Standby => Ok("standby: another instance holds the Lease"),
+            Role::Standby => Ok("standby: another replica holds the Lease"),
             Role::Leader => match state.synced.iter().find(|(_, synced)| !**synced) {
                 Some((controller, _)) => {
                     Err(format!("the cache of controller {controller} is not filled yet"))

@@ -183,7 +183,7 @@ async fn missing_image(
     // Why the image's own registry does not answer says nothing: it never does.
     if existing.problems.pending.as_ref().is_some_and(|why| why.contains(IMAGE)) {
         return Ok(Some(format!(
-            "no registry mirror of the nodes has {IMAGE}, which installs add-ons: run `kubectl seedbed up` to load it"
+            "the add-on installer image {IMAGE} is not in any registry mirror of the nodes: run `kubectl seedbed up` to load it"
         )));
     }
     if !WITH_IMAGES.contains(&addon.as_str()) {

@@ -46,7 +46,7 @@ pub(super) async fn issue(client: &Client, lifetime: Duration) -> Result<ArgoCdT
     let request = json!({"spec": {"expirationSeconds": lifetime.as_secs()}});
     let issued: TokenRequest =
         accounts(client).create_subresource("token", NAME, &PostParams::default(), &request).await?;
-    let status = issued.status.ok_or_else(|| kube::Error::Service("the answer has no token".into()))?;
+    let status = issued.status.ok_or_else(|| kube::Error::Service("the response has no token".into()))?;
     Ok(ArgoCdToken {
         token: status.token,
         account_uid: account.uid().unwrap_or_default(),

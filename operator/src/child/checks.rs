@@ -92,7 +92,10 @@ pub(super) async fn probe(
     }
     let body = response.into_body().collect_bytes().await.unwrap_or_default();
     let message = api_server_message(&body).map(|message| format!(" ({message})"));
-    Ok(Err(format!("{target} answered {status}{}, expected 200 to 399", message.unwrap_or_default())))
+    Ok(Err(format!(
+        "{target} responded with {status}{} instead of a status from 200 to 399",
+        message.unwrap_or_default()
+    )))
 }
 
 /// Returns the API server's message if it could not reach the Service. The response of an application is not

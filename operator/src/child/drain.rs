@@ -37,7 +37,7 @@ pub async fn evict_pods(
 fn refused(pod: &PodRef, message: &str) -> String {
     let PodRef { namespace, name, .. } = pod;
     format!(
-        "pod {namespace}/{name}: {message}; to delete it nevertheless, run `kubectl --namespace {namespace} delete pod {name}` in the cluster"
+        "pod {namespace}/{name}: {message}; to delete it anyway, run `kubectl --namespace {namespace} delete pod {name}` in the cluster"
     )
 }
 
@@ -49,14 +49,16 @@ fn overdue(pod: &PodRef, deletion: Timestamp, now: Timestamp) -> Option<String> 
     let PodRef { namespace, name, finalizers, .. } = pod;
     let at = deletion.strftime("%Y-%m-%dT%H:%M:%SZ");
     let how = if finalizers.is_empty() {
-        format!("its node does not stop it: run `kubectl --namespace {namespace} delete pod {name} --force`")
+        format!(
+            "its node has not stopped it: run `kubectl --namespace {namespace} delete pod {name} --force`"
+        )
     } else {
         format!(
             "it has the finalizer {}: start the controller that removes it, or run `kubectl --namespace {namespace} patch pod {name} --type merge --patch '{{\"metadata\":{{\"finalizers\":null}}}}'`",
             finalizers.join(", ")
         )
     };
-    Some(format!("pod {namespace}/{name} should have ended at {at}, and {how} in the cluster"))
+    Some(format!("pod {namespace}/{name} should have terminated at {at}, but {how} in the cluster"))
 }
 
 fn list(blocked: &[String]) -> Option<String> {
@@ -88,7 +90,7 @@ mod tests {
         assert_eq!(message(&[], 59), None);
         assert_eq!(
             message(&[], 60).unwrap(),
-            "pod shop/web-0 should have ended at 1970-01-01T00:00:00Z, and its node does not stop it: run `kubectl --namespace shop delete pod web-0 --force` in the cluster"
+            "pod shop/web-0 should have terminated at 1970-01-01T00:00:00Z, but its node has not stopped it: run `kubectl --namespace shop delete pod web-0 --force` in the cluster"
         );
         let message = message(&["example.com/backup"], 60).unwrap();
         assert!(message.contains("it has the finalizer example.com/backup"), "{message}");

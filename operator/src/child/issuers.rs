@@ -27,7 +27,7 @@ pub(super) async fn problem(client: &Client, issuer: &OidcIssuer) -> Result<Opti
     let review: TokenReview = serde_json::from_value(review).map_err(kube::Error::SerdeError)?;
     let (api, params) = (Api::<TokenReview>::all(client.clone()), PostParams::default());
     let Ok(answer) = tokio::time::timeout(TIMEOUT, api.create(&params, &review)).await else {
-        return Ok(Some(format!("no answer within {} s", TIMEOUT.as_secs())));
+        return Ok(Some(format!("timed out after {} s", TIMEOUT.as_secs())));
     };
     let error = answer?.status.and_then(|status| status.error).unwrap_or_default();
     if let Some((_, cause)) = error.split_once("fetching keys ") {
@@ -38,7 +38,7 @@ pub(super) async fn problem(client: &Client, issuer: &OidcIssuer) -> Result<Opti
     }
     // The cause only adds to a message, which stays true without it.
     let log = api_server_log(client).await.unwrap_or_default();
-    Ok(Some(logged_cause(&log, &issuer.issuer_url).unwrap_or_else(|| "it has not answered yet".to_owned())))
+    Ok(Some(logged_cause(&log, &issuer.issuer_url).unwrap_or_else(|| "it has not responded yet".to_owned())))
 }
 
 fn unsigned_token(issuer: &OidcIssuer) -> String {
@@ -92,7 +92,7 @@ mod tests {
                 "[invalid bearer token, oidc: verify token: failed to verify signature: failed to verify id token signature]",
                 None,
             ),
-            ("[invalid bearer token, oidc: authenticator not initialized]", Some("it has not answered yet")),
+            ("[invalid bearer token, oidc: authenticator not initialized]", Some("it has not responded yet")),
             (
                 r#"[invalid bearer token, fetching keys oidc: get keys failed Get "https://a.test/keys": EOF]"#,
                 Some("EOF"),

@@ -193,7 +193,7 @@ impl ChildCluster for KubeChildCluster {
         text.ok_or_else(|| ChildClusterError::IncompleteObject {
             cluster: self.key.clone(),
             object: "ConfigMap kube-system/kubeadm-config".to_owned(),
-            message: "found no key ClusterConfiguration, which kubeadm needs for upgrades; restore it"
+            message: "the key ClusterConfiguration is missing, and kubeadm needs it for upgrades; restore it"
                 .to_owned(),
         })
     }
@@ -321,7 +321,7 @@ pub(super) fn config(
         .collect::<Result<_, _>>()
         .map_err(|error| invalid("the CA certificate", error.to_string()))?;
     if roots.is_empty() {
-        return Err(invalid("the CA certificate", "found no PEM block, expected one".to_owned()));
+        return Err(invalid("the CA certificate", "it contains no PEM block".to_owned()));
     }
     config.root_cert = Some(roots);
     config.auth_info = serde_json::from_value::<AuthInfo>(json!({

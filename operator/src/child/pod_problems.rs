@@ -62,8 +62,7 @@ fn container_problem(container: &ContainerStatus) -> Option<String> {
     if let Some(end) = state.terminated.as_ref().or(last.filter(|_| is_restarted)) {
         let words =
             [&end.reason, &end.message].into_iter().flatten().map(|text| text.trim()).collect::<Vec<_>>();
-        let problem =
-            format!("container {name} ended with exit code {}: {}", end.exit_code, words.join(": "));
+        let problem = format!("container {name} exited with code {}: {}", end.exit_code, words.join(": "));
         // An init container has to end.
         return (end.exit_code != 0 || is_restarted).then_some(problem);
     }
@@ -105,7 +104,7 @@ mod tests {
             problem(&json!({"containerStatuses": [{"name": "a", "state": state, "lastState": last}]}))
         };
         let crashing = of(json!({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 10s"}}));
-        assert_eq!(crashing.unwrap(), "container a ended with exit code 137: OOMKilled");
+        assert_eq!(crashing.unwrap(), "container a exited with code 137: OOMKilled");
         let pulling = of(json!({"waiting": {"reason": "ErrImagePull", "message": "not found"}}));
         assert_eq!(pulling.unwrap(), "container a: ErrImagePull: not found");
         assert_eq!(of(json!({"waiting": {"reason": "ContainerCreating"}})), None);

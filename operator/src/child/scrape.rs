@@ -48,7 +48,9 @@ pub async fn scrape(
     let read = async move {
         let response = sender.send_request(get.body(Empty::<bytes::Bytes>::new())?).await?;
         if !response.status().is_success() {
-            return Err(format!("found the status {}, expected 200", response.status()).into());
+            return Err(
+                format!("the server responded with status {} instead of 200", response.status()).into()
+            );
         }
         let (mut body, mut pending) = (response.into_body(), Vec::new());
         while let Some(frame) = body.frame().await {
@@ -57,7 +59,7 @@ pub async fn scrape(
             String::from_utf8_lossy(&pending[..complete]).lines().for_each(&mut visit);
             pending.drain(..complete);
             if pending.len() > MAX_LINE_BYTES {
-                return Err(format!("found a line of more than {MAX_LINE_BYTES} bytes").into());
+                return Err(format!("the response has a line of more than {MAX_LINE_BYTES} bytes").into());
             }
         }
         Ok(expiry)

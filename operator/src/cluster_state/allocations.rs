@@ -55,7 +55,7 @@ pub async fn load(
     let Some(object) = config_map.get().await? else { return Ok(None) };
     if !is_owned(&object, cluster) {
         let message = config_map.describe(
-            "found the allocations of another DevCluster of the same name; delete the ConfigMap if that cluster no longer exists",
+            "it contains the allocations of another DevCluster of the same name; delete the ConfigMap if that cluster no longer exists",
         );
         return Err(ReconcileError::step(StepKind::Allocations, message));
     }

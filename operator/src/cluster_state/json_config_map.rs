@@ -28,7 +28,7 @@ pub trait Document: Serialize + DeserializeOwned {
             Some(text) => {
                 Self::FORMAT.parse_json(&what, text)?.map_err(|e| format!("cannot parse key {key}: {e}"))
             }
-            None => Err(format!("found no key {key}")),
+            None => Err(format!("key {key} is missing")),
         };
         parsed.map_err(|problem| {
             ReconcileError::step(Self::ERROR_KIND, format!("{what}: {problem}; {}", Self::REMEDY))

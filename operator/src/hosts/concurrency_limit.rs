@@ -248,7 +248,7 @@ mod tests {
         // None of the running calls is overdue.
         let rejected = send(&limit, Verb::Domain).now_or_never();
         let message = rejected.unwrap().unwrap_err().to_string();
-        assert_eq!(message, "domain default.demo-cp-0: no answer within 10 s");
+        assert_eq!(message, "domain default.demo-cp-0: timed out after 10 s");
         sender.send_replace(true);
         tokio::task::yield_now().await;
         let _sender = hanging(&limit, Verb::Domain, MAX_CALLS);

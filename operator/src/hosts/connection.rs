@@ -15,7 +15,7 @@ pub fn connect(host: &HypervisorHost) -> Arc<dyn Hypervisor> {
     let result = match (&spec.libvirt, &spec.simulated) {
         (Some(libvirt), None) => self::libvirt(libvirt),
         (None, Some(simulated)) => self::simulated(&host.name_any(), simulated),
-        _ => Err("spec: expected exactly one of libvirt and simulated".to_owned()),
+        _ => Err("spec: exactly one of libvirt and simulated must be set".to_owned()),
     };
     match result {
         Ok(hypervisor) => hypervisor,
@@ -49,8 +49,9 @@ fn libvirt(spec: &LibvirtHost) -> Result<Arc<dyn Hypervisor>, String> {
 
 fn simulated(name: &str, spec: &SimulatedHost) -> Result<Arc<dyn Hypervisor>, String> {
     let bytes = |field: &str, size: &Quantity| {
-        size.bytes()
-            .ok_or_else(|| format!("spec.simulated.{field}: found {size}, expected a quantity such as 256Gi"))
+        size.bytes().ok_or_else(|| {
+            format!("spec.simulated.{field}: invalid value {size}: must be a quantity such as 256Gi")
+        })
     };
     let durations = &spec.durations;
     let settings = Settings {

@@ -20,7 +20,7 @@ const READ_TIMEOUT: Duration = Duration::from_mins(1);
 /// The operator cannot read files from a URL.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "url {url}: {found}, expected file:///path, http://… or https://…; change the url in the KubernetesRelease"
+    "invalid url {url}: {found}; set the url in the KubernetesRelease to file:///path, http://… or https://…"
 )]
 pub struct UnsupportedUrl {
     url: String,
@@ -32,14 +32,14 @@ pub fn from_url(url: &str) -> Result<Arc<dyn ByteSource>, UnsupportedUrl> {
     let unsupported = |found: &str| UnsupportedUrl { url: redact(url), found: found.to_owned() };
     match url.split_once("://") {
         Some(("file", rest)) if rest.starts_with('/') => {
-            let path = decode(rest)
-                .ok_or_else(|| unsupported("found a % without two hexadecimal digits after it"))?;
+            let path =
+                decode(rest).ok_or_else(|| unsupported("a % is not followed by two hexadecimal digits"))?;
             Ok(Arc::new(LocalFile { url: url.to_owned(), path }))
         }
-        Some(("file", _)) => Err(unsupported("found a file on another machine")),
+        Some(("file", _)) => Err(unsupported("it refers to a file on another computer")),
         Some(("http" | "https", _)) => Ok(Arc::new(Download::new(url))),
-        Some((scheme, _)) => Err(unsupported(&format!("found the scheme {scheme}"))),
-        None => Err(unsupported("found no scheme")),
+        Some((scheme, _)) => Err(unsupported(&format!("the scheme {scheme} is not supported"))),
+        None => Err(unsupported("it has no scheme")),
     }
 }
 
@@ -65,7 +65,7 @@ impl ByteSource for LocalFile {
     fn open(&self) -> io::Result<(Box<dyn Read + Send>, u64)> {
         let with_url = |error: io::Error| {
             let message = format!(
-                "{}: {error}; the file must exist and be readable on the machine or in the container of the operator",
+                "{}: {error}; the file must exist and be readable on the computer or in the container where the operator runs",
                 self.url
             );
             io::Error::new(error.kind(), message)
@@ -114,7 +114,7 @@ impl ByteSource for Download {
         let status = response.status();
         if status.as_u16() != 200 {
             return Err(io::Error::other(format!(
-                "{}: the server answered {status}, expected 200 OK; check that the file exists, or change the url",
+                "{}: the server responded with {status} instead of 200 OK; check that the file exists, or change the url",
                 redact(&self.url)
             )));
         }
@@ -223,9 +223,9 @@ mod tests {
     fn unsupported_urls_are_rejected_before_opening() {
         for (url, found) in [
             ("ftp://host/file", "scheme ftp"),
-            ("file://host/file", "another machine"),
+            ("file://host/file", "another computer"),
             ("/file", "no scheme"),
-            ("file:///a%2", "without two hexadecimal digits"),
+            ("file:///a%2", "not followed by two hexadecimal digits"),
         ] {
             let message = from_url(url).unwrap_err().to_string();
             assert!(message.contains(url) && message.contains(found), "{message}");

@@ -128,7 +128,7 @@ pub struct RequestTimeout(pub Duration);
 
 /// The response was not complete in time. The request may have been executed.
 #[derive(Debug, thiserror::Error)]
-#[error("no answer within {} s", timeout.as_secs_f32())]
+#[error("timed out after {} s", timeout.as_secs_f32())]
 pub struct ResponseTimeout {
     timeout: Duration,
 }
@@ -214,7 +214,7 @@ mod tests {
     async fn request_without_response_times_out() {
         let api = Api::<ConfigMap>::default_namespaced(unresponsive(Duration::from_secs(10)));
         let error = api.get("x").await.unwrap_err();
-        assert!(api_message(&error).contains("no answer within 10 s"), "{error}");
+        assert!(api_message(&error).contains("timed out after 10 s"), "{error}");
     }
 
     #[tokio::test(start_paused = true)]
@@ -223,7 +223,7 @@ mod tests {
         let mut request = Request::get("/metrics").body(Vec::new()).unwrap();
         request.extensions_mut().insert(RequestTimeout(Duration::from_secs(40)));
         let error = client.request_text(request).await.unwrap_err();
-        assert!(api_message(&error).contains("no answer within 40 s"), "{error}");
+        assert!(api_message(&error).contains("timed out after 40 s"), "{error}");
     }
 
     #[tokio::test(start_paused = true)]
@@ -235,6 +235,6 @@ mod tests {
         });
         let client = with_service(service, Duration::from_secs(10));
         let error = Api::<ConfigMap>::default_namespaced(client).get("x").await.unwrap_err();
-        assert!(api_message(&error).contains("no answer within 10 s"), "{error}");
+        assert!(api_message(&error).contains("timed out after 10 s"), "{error}");
     }
 }

@@ -111,7 +111,7 @@ impl EventRecorder {
         let error = match tokio::time::timeout(WRITE_TIMEOUT, api.create(&params, &event)).await {
             Ok(Ok(_)) => return,
             Ok(Err(error)) => api_message(&error),
-            Err(_) => format!("no answer within {} s", WRITE_TIMEOUT.as_secs()),
+            Err(_) => format!("timed out after {} s", WRITE_TIMEOUT.as_secs()),
         };
         self.recent.lock().forget(&key);
         tracing::warn!(kind, namespace, name, reason, error, "failed to publish event");

@@ -29,7 +29,7 @@ pub fn is_rejection(error: &kube::Error) -> bool {
 pub fn api_message(error: &kube::Error) -> String {
     if let kube::Error::Api(status) = error {
         let text = if status.message.is_empty() { &status.reason } else { &status.message };
-        return format!("the API server answered {}: {text}", status.code);
+        return format!("the API server responded with {}: {text}", status.code);
     }
     // kube's own wrapper ("ServiceError") contains no information.
     let (mut message, mut cause) = match error {

@@ -70,7 +70,7 @@ impl Objects {
         );
         let mut unwell = Family::gauge(
             "seedbed_devcluster_unwell_since_timestamp_seconds",
-            "Since when a DevCluster is not Ready, is Stalled, or has an add-on that does not work.",
+            "The time since which a DevCluster has not been Ready, has been Stalled, or has had a failing add-on.",
             &["name", "namespace", "reason", "type"],
         );
         let mut time_to_ready = Family::gauge(

@@ -140,7 +140,7 @@ impl Targets for Relay {
         let read = self.read(&cluster, target.component, machine.as_ref());
         match tokio::time::timeout(SCRAPE_TIMEOUT, read).await {
             Ok(result) => result.map_err(|error| ScrapeError::Failed(error.to_string())),
-            Err(_) => Err(ScrapeError::Failed(format!("no answer within {} s", SCRAPE_TIMEOUT.as_secs()))),
+            Err(_) => Err(ScrapeError::Failed(format!("timed out after {} s", SCRAPE_TIMEOUT.as_secs()))),
         }
     }
 }

@@ -63,7 +63,7 @@ static RULES: [Rule; 10] = [
             Component::ApiServer,
             "apiserver_request_duration_seconds_bucket",
             "seedbed_apiserver_request_duration_seconds_bucket",
-            "Requests that took at most so many seconds, without watches and streams.",
+            "Requests that took at most the given number of seconds, excluding watches and streams.",
         )
     },
     Rule::gauge(
@@ -76,7 +76,7 @@ static RULES: [Rule; 10] = [
         Component::Etcd,
         "etcd_network_known_peers",
         "seedbed_etcd_members",
-        "Members that this member knows, with itself.",
+        "Number of members that this member knows, including itself.",
     ),
     Rule::gauge(
         Component::Etcd,
@@ -88,7 +88,7 @@ static RULES: [Rule; 10] = [
         Component::Etcd,
         "etcd_server_quota_backend_bytes",
         "seedbed_etcd_quota_bytes",
-        "Size at which etcd refuses writes.",
+        "Size at which etcd rejects writes.",
     ),
     Rule {
         type_: "counter",
@@ -97,7 +97,7 @@ static RULES: [Rule; 10] = [
             Component::Kubelet,
             "container_cpu_usage_seconds_total",
             "seedbed_machine_cpu_seconds_total",
-            "Processor time that the machine has used.",
+            "CPU time that the machine has used.",
         )
     },
     Rule {
@@ -209,7 +209,7 @@ impl Summary {
         }
         if self.component == Component::Kubelet {
             for (name, help, value) in [
-                ("seedbed_machine_cpus", "Processors of the machine.", u64::from(size.cpus)),
+                ("seedbed_machine_cpus", "Number of CPUs of the machine.", u64::from(size.cpus)),
                 ("seedbed_machine_memory_bytes", "Memory of the machine.", size.memory_bytes()),
             ] {
                 let mut family = Family::gauge(name, help, &[]);

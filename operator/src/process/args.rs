@@ -30,13 +30,13 @@ pub struct Args {
     /// Name of the Lease for leader election.
     #[arg(long, value_name = "NAME", default_value = "seedbed-operator")]
     pub lease_name: String,
-    /// Unique name of this instance. Default: the host name and the process ID.
+    /// Unique name of this replica. Default: the hostname and the process ID.
     #[arg(long, value_name = "NAME", default_value_t = identity())]
     pub identity: String,
     /// Number of concurrent reconciles for each kind.
     #[arg(long, value_name = "NUMBER", default_value_t = Settings::default().concurrency, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub concurrency: u16,
-    /// Register every Ready cluster with the Argo CD in this namespace of the seed cluster.
+    /// Register every Ready cluster with the Argo CD installation in this namespace of the seed cluster.
     #[arg(long, value_name = "NAMESPACE", value_parser = NonEmptyStringValueParser::new())]
     pub argocd_namespace: Option<String>,
 }

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::kube_ext::response::{api_message, status_code};
 
-const REMEDY: &str = "install the CRDs of this release of the operator with `kubectl --context seed apply --server-side -f crds/generated` or `helm --kube-context seed upgrade --install seedbed-crds charts/seedbed-crds`";
+const REMEDY: &str = "install the CRDs of this version of the operator with `kubectl --context seed apply --server-side -f crds/generated` or `helm --kube-context seed upgrade --install seedbed-crds charts/seedbed-crds`";
 
 /// Why the operator cannot use the installed CRDs.
 #[derive(Debug, thiserror::Error)]
@@ -24,7 +24,7 @@ pub enum SchemaError {
     #[error("CRD {crd} does not serve version {version}, which this operator uses; {REMEDY}")]
     NotServed { crd: String, version: String },
     /// The installed CRD is older than the operator.
-    #[error("CRD {crd} is older than this operator: version {version} lacks {missing}; {REMEDY}")]
+    #[error("CRD {crd} is older than this operator: version {version} does not have {missing}; {REMEDY}")]
     Outdated { crd: String, version: String, missing: String },
     /// The operator's identity has no permission to read CRDs.
     #[error(
@@ -138,7 +138,7 @@ mod tests {
         field(&mut installed, &["status", "network"]).properties.as_mut().unwrap().remove("dnsDomain");
         let message = compare(&installed, &compiled).unwrap_err().to_string();
         assert!(message.starts_with("CRD devclusters.seedbed.dev is older than this operator"), "{message}");
-        assert!(message.contains("lacks spec.paused, status.network.dnsDomain;"), "{message}");
+        assert!(message.contains("does not have spec.paused, status.network.dnsDomain;"), "{message}");
         assert!(
             message.contains("kubectl --context seed apply --server-side -f crds/generated"),
             "{message}"
@@ -151,7 +151,7 @@ mod tests {
         let mut installed = compiled.clone();
         field(&mut installed, &["spec", "role"]).enum_.as_mut().unwrap().retain(|role| role.0 != "Worker");
         let message = compare(&installed, &compiled).unwrap_err().to_string();
-        assert!(message.contains("lacks spec.role: \"Worker\";"), "{message}");
+        assert!(message.contains("does not have spec.role: \"Worker\";"), "{message}");
     }
 
     #[test]

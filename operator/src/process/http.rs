@@ -114,7 +114,7 @@ async fn scrape(State(state): State<AppState>, Path(target): Path<Target>) -> Re
 
 /// After an error, Prometheus keeps its targets. With a new connection, a Service may lead it to the leader.
 fn not_leading() -> Response {
-    let why = "this instance is not the leader, or has not read the clusters yet";
+    let why = "this replica is not the leader, or has not read the clusters yet";
     (StatusCode::SERVICE_UNAVAILABLE, [(header::CONNECTION, "close")], why).into_response()
 }
 

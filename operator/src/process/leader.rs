@@ -33,7 +33,7 @@ pub async fn run_as_leader(
         biased;
         lost = election.renew_until_lost(lease) => return Err(format!("{lost}; stopped all controllers")),
         () = controllers::run(services, shutdown.requested()) => {
-            if shutdown.is_requested() { Ok(()) } else { Err("the controllers ended unexpectedly".to_owned()) }
+            if shutdown.is_requested() { Ok(()) } else { Err("the controllers stopped unexpectedly".to_owned()) }
         }
         () = wait_for_drain(shutdown, &*clock) => {
             tracing::warn!(timeout = ?DRAIN_TIMEOUT, "aborted reconciles that were still running at shutdown");

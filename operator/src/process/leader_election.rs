@@ -238,7 +238,7 @@ impl Election {
         match self.write_holder(found).await {
             Ok(lease) => AcquireResult::Held(Box::new(lease)),
             Err(WriteError::Conflict) => {
-                AcquireResult::Failed { message: "another instance acquired it first".to_owned() }
+                AcquireResult::Failed { message: "another replica acquired it first".to_owned() }
             }
             Err(WriteError::Other(message) | WriteError::NotFound(message)) => {
                 AcquireResult::Failed { message }
@@ -338,7 +338,7 @@ fn params() -> PostParams {
 }
 
 fn no_answer() -> String {
-    format!("no answer within {} s", REQUEST_TIMEOUT.as_secs())
+    format!("timed out after {} s", REQUEST_TIMEOUT.as_secs())
 }
 
 /// Returns the holder of the Lease; none if it was released.

@@ -98,7 +98,7 @@ async fn run_operator(args: Args) -> Result<(), String> {
     tokio::select! {
         result = work => result?,
         result = serving => {
-            let error = result.err().map_or_else(|| "the server ended unexpectedly".to_owned(), |error| error.to_string());
+            let error = result.err().map_or_else(|| "the server stopped unexpectedly".to_owned(), |error| error.to_string());
             return Err(format!("--metrics-address {}: {error}", args.metrics_address));
         }
     }

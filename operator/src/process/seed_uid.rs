@@ -23,7 +23,7 @@ pub(super) async fn read(client: &Client, clock: &dyn Clock) -> Result<String, S
         let message = api_message(&error);
         if matches!(status_code(&error), Some(401 | 403)) {
             return Err(format!(
-                "Namespace {NAMESPACE}: {message}; bind the ClusterRole seedbed-operator (config/rbac) of this release to the operator's identity"
+                "Namespace {NAMESPACE}: {message}; bind the ClusterRole seedbed-operator (config/rbac) of this Seedbed version to the operator's identity"
             ));
         }
         tracing::warn!(error = message, "waiting for the namespace kube-system");

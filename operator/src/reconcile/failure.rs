@@ -8,7 +8,7 @@ use crate::child::ChildClusterError;
 use crate::error::{ReconcileError, StepKind};
 
 /// How to find the webhook that rejects a request. The API server names the webhook, but not the object that contains it.
-const WEBHOOK_HINT: &str = "; the object with this webhook is among those that kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations lists: correct or delete it";
+const WEBHOOK_HINT: &str = "; to find this webhook, run kubectl get validatingwebhookconfigurations,mutatingwebhookconfigurations, then correct or delete its configuration";
 
 /// Returns the failure of the effect as a wait for the status; none for a conflict, after which the object only
 /// has to be read again.

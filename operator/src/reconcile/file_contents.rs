@@ -52,7 +52,7 @@ pub async fn read(
         };
         if !is_certificate(key) && has_keys_of_cluster(&secret, ctx) {
             let message = format!(
-                "{field}: {path} takes its content from key {key} of Secret {name}, but the keys of clusters are not given out: use a certificate such as tls.crt, or a Secret of your own"
+                "{field}: {path} takes its content from key {key} of Secret {name}, but the private keys and kubeconfigs of clusters cannot be copied to nodes: use a certificate such as tls.crt, or a Secret of your own"
             );
             withheld = Some((message, is_own));
         }

@@ -56,7 +56,7 @@ pub async fn load(
         Ok(Err(Wait::stalled(Reason::SnapshotUnusable, format!("ClusterSnapshot {name}: {why}"))))
     };
     let Some(snapshot) = get(&metadata::namespace(cluster), name, ctx).await? else {
-        let message = format!("no ClusterSnapshot named {name} exists in this namespace");
+        let message = format!("ClusterSnapshot \"{name}\" not found in this namespace");
         return Ok(Err(Wait::stalled(Reason::SnapshotNotFound, message)));
     };
     if !snapshot::is_available_to(&snapshot, user) {

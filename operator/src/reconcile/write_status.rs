@@ -101,6 +101,9 @@ mod tests {
         assert!(matches!(write(409).await, ReconcileError::Conflict { .. }));
         assert!(matches!(write(404).await, ReconcileError::Gone { .. }));
         let error = write(403).await.to_string();
-        assert_eq!(error, "NodePool default/workers: write status: the API server answered 403: details");
+        assert_eq!(
+            error,
+            "NodePool default/workers: write status: the API server responded with 403: details"
+        );
     }
 }

@@ -49,13 +49,13 @@ pub struct ClusterConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     /// A CIDR cannot be parsed.
-    #[error("{field}: found {found:?}, expected an IPv4 range such as 10.244.0.0/16")]
+    #[error("{field}: invalid value {found:?}: must be an IPv4 range such as 10.244.0.0/16")]
     Range { field: &'static str, found: String },
     /// A patch cannot be applied.
     #[error("spec.kubeadm.patches: {0}")]
     Patch(#[from] ConfigError),
     #[error(
-        "status.timingProfile of the DevCluster is {0}, which only a later version of the operator knows: install that version"
+        "status.timingProfile of the DevCluster is {0}, which only a newer version of the operator knows: install that version"
     )]
     TimingProfile(UnknownValue),
 }

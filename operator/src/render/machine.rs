@@ -60,7 +60,7 @@ pub enum RenderError {
     #[error(transparent)]
     Cidata(#[from] cidata::CidataError),
     /// The permissions of a file cannot be parsed.
-    #[error("file {path}: found permissions {found:?}, expected an octal number such as 0644")]
+    #[error("file {path}: invalid permissions {found:?}: must be an octal number such as 0644")]
     Permissions {
         /// The file.
         path: String,

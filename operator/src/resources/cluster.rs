@@ -44,7 +44,7 @@ pub fn host_ref(cluster: &DevCluster) -> LocalReference {
 /// Says why there is no `HypervisorHost` for the cluster.
 pub fn missing_host(cluster: &DevCluster) -> String {
     match cluster.host() {
-        Some(name) => format!("no HypervisorHost named {name} exists: create it"),
+        Some(name) => format!("HypervisorHost \"{name}\" not found: create it"),
         None => "the DevCluster has no host yet".to_owned(),
     }
 }
@@ -76,7 +76,7 @@ pub fn evaluate_schedules(cluster: &DevCluster, now: Timestamp) -> Result<Evalua
     let parse = |text: &String| {
         text.parse().map_err(|_| {
             format!(
-                "annotation {WOKEN_ANNOTATION}: found {text:?}, expected a time such as 2026-01-31T22:00:00Z"
+                "annotation {WOKEN_ANNOTATION}: invalid value {text:?}: must be a time such as 2026-01-31T22:00:00Z"
             )
         })
     };

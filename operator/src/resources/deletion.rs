@@ -23,7 +23,7 @@ pub fn blocked_by_finalizers(kind: &str, metadata: &ObjectMeta) -> Option<String
     // Nodes are the only objects of a child cluster whose deletion the operator waits for.
     let context = if kind == "Node" { "" } else { " --context seed" };
     Some(format!(
-        "{kind} {name} waits since {} for the controllers of its finalizers {}; if they no longer run, remove the finalizers: kubectl{context} patch {} {name}{namespace} --type merge --patch '{{\"metadata\":{{\"finalizers\":null}}}}'",
+        "{kind} {name} has been waiting since {} for its finalizers {}; if their controllers no longer run, remove the finalizers: kubectl{context} patch {} {name}{namespace} --type merge --patch '{{\"metadata\":{{\"finalizers\":null}}}}'",
         since.0,
         finalizers.join(", "),
         kind.to_lowercase()
@@ -64,7 +64,7 @@ mod tests {
         machine.metadata.deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
         let message = blocked_machine(&machine).unwrap();
         for part in [
-            "DevMachine demo waits since 1970-01-01T00:00:00Z",
+            "DevMachine demo has been waiting since 1970-01-01T00:00:00Z",
             "example.com/backup",
             "kubectl --context seed patch devmachine demo --namespace default",
         ] {

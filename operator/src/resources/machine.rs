@@ -236,10 +236,10 @@ pub fn missing_settings(machine: &DevMachine, cluster: &DevCluster) -> Option<St
     let update = machine.status.as_ref().and_then(|status| status.settings.as_ref());
     (!has_settings(machine, cluster)).then(|| match update.and_then(|update| update.message.as_ref()) {
         Some(log) => format!(
-            "updating spec.ssh and spec.containerd on {} failed and is repeated: {log}",
+            "updating spec.ssh and spec.containerd on {} failed and will be retried: {log}",
             machine.name_any()
         ),
-        None => format!("spec.ssh and spec.containerd have not reached {} yet", machine.name_any()),
+        None => format!("spec.ssh and spec.containerd have not been applied to {} yet", machine.name_any()),
     })
 }
 

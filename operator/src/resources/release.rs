@@ -23,11 +23,11 @@ pub fn find<'a>(
 pub fn mismatch(release: &KubernetesRelease, version: &str) -> Option<String> {
     let spec = &release.spec;
     if spec.version != version {
-        return Some(format!("has version {}, expected {version}", spec.version));
+        return Some(format!("has version {} instead of {version}", spec.version));
     }
     (spec.architecture != HOST_ARCHITECTURE).then(|| {
         format!(
-            "has architecture {}, expected that of the host, {}",
+            "has architecture {}, but the host has {}",
             spec.architecture.as_str(),
             HOST_ARCHITECTURE.as_str()
         )
@@ -98,8 +98,8 @@ mod tests {
     fn mismatch_names_found_and_expected_value() {
         assert_eq!(mismatch(&release("a", 1, &json!({})), VERSION), None);
         let newer = mismatch(&release("a", 1, &json!({})), "v1.36.3");
-        assert_eq!(newer.as_deref(), Some("has version v1.35.4, expected v1.36.3"));
+        assert_eq!(newer.as_deref(), Some("has version v1.35.4 instead of v1.36.3"));
         let arm = mismatch(&release("a", 1, &json!({"architecture": "arm64"})), VERSION);
-        assert_eq!(arm.as_deref(), Some("has architecture arm64, expected that of the host, amd64"));
+        assert_eq!(arm.as_deref(), Some("has architecture arm64, but the host has amd64"));
     }
 }

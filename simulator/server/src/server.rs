@@ -54,7 +54,7 @@ async fn serve_connection(stream: UnixStream, hosts: &Hosts) -> io::Result<()> {
     };
     if hello.protocol != PROTOCOL {
         let message = format!(
-            "unsupported protocol version: found {}, expected {PROTOCOL}; build the operator and the simulator from the same source",
+            "unsupported protocol version {}: this simulator uses {PROTOCOL}; build the operator and the simulator from the same source",
             hello.protocol
         );
         return send(&mut stream, &Err::<(), _>(message)).await;

@@ -139,7 +139,7 @@ async fn failing_service_check_rolls_back() {
     run.set_web_status(500);
     let message = run.until_completed("RolledBack").await;
     assert!(
-        message.contains("check web: port 80 of Service shop/web, path /healthz answered 500"),
+        message.contains("check web: port 80 of Service shop/web, path /healthz responded with 500"),
         "{message}"
     );
 }
@@ -186,7 +186,7 @@ async fn preflight_finds_invalid_checks() {
     for part in [
         "Checks: check smoke: the API server rejects its Job",
         "restartPolicy: Required value",
-        "Checks: check web: fails before the upgrade: port 80 of Service shop/web, path /healthz answered 404",
+        "Checks: check web: already fails before the upgrade: port 80 of Service shop/web, path /healthz responded with 404",
         "services \"web\" not found",
     ] {
         assert!(message.contains(part), "no {part} in {message}");

@@ -153,7 +153,7 @@ async fn preflight_passes_after_problems_are_fixed() {
     let _operator = env.start_operator();
     env.create(dry_run_upgrade("next", "demo", NEXT_VERSION)).unwrap();
     let message = until_succeeded_is(&env, "False", "ClusterNotFound").await;
-    assert!(message.contains("no DevCluster named demo"), "{message}");
+    assert!(message.contains("DevCluster \"demo\" not found"), "{message}");
     assert_eq!(env.condition("ClusterUpgrade", "next", "Stalled").as_deref(), Some("True"));
 
     env.create(cluster("demo", "local", VERSION)).unwrap();
@@ -231,7 +231,7 @@ async fn preflight_is_unknown_while_the_cluster_is_unreachable() {
     let address = child_address(&env);
     env.set_partitioned(address, true);
     let message = until_succeeded_is(&env, "Unknown", "PreflightUnknown").await;
-    assert!(message.contains("cannot observe"), "{message}");
+    assert!(message.contains("cannot check"), "{message}");
     env.set_partitioned(address, false);
     until_succeeded_is(&env, "True", "PreflightPassed").await;
 }

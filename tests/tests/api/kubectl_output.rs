@@ -123,7 +123,7 @@ async fn get_shows_columns(ctx: TestContext) {
     assert!(row.contains(&"0/2"), "{narrow}");
     let wide = get(&["dc", "-o", "wide"]);
     assert_eq!(header(&wide)[6..], ["HOST", "ENDPOINT", "REASON", "MESSAGE"]);
-    assert!(wide.contains("HostNotFound") && wide.contains("no HypervisorHost named nowhere"), "{wide}");
+    assert!(wide.contains("HostNotFound") && wide.contains("HypervisorHost \"nowhere\" not found"), "{wide}");
     let pools = get(&["np"]);
     assert_eq!(
         header(&pools),
@@ -141,7 +141,7 @@ async fn get_shows_columns(ctx: TestContext) {
             "REASON", "MESSAGE"
         ]
     );
-    assert!(upgrades.contains("no DevCluster named nobody exists"), "{upgrades}");
+    assert!(upgrades.contains("DevCluster \"nobody\" not found"), "{upgrades}");
     ensure_release(&objects).await;
     assert_eq!(header(&get(&["kr"]))[..3], ["NAME", "VERSION", "READY"]);
     let both = get(&["seedbed"]);

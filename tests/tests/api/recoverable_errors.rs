@@ -101,7 +101,12 @@ async fn missing_release(ctx: TestContext) {
         .create(with(cluster("a", "unknown-release"), &json!({"spec": {"version": "v1.2.3"}})))
         .await
         .unwrap();
-    wait_for_spec_error(&objects, "a", &["ReleaseNotFound", "v1.2.3", "choose one of these", VERSION]).await;
+    wait_for_spec_error(
+        &objects,
+        "a",
+        &["ReleaseNotFound", "v1.2.3", "choose an available version", VERSION],
+    )
+    .await;
     patch_spec(&objects, "DevCluster", "a", json!({"version": VERSION})).await;
     wait_for_valid_spec(&objects, "a").await;
     wait_until_capacity_blocked(&objects, "a").await;
@@ -122,7 +127,7 @@ async fn wrong_release_ref(ctx: TestContext) {
         .unwrap();
     wait_for_spec_error(&objects, "a", &["ReleaseNotFound", "spec.releaseRef", "wrong-release-custom"]).await;
     patch_spec(&objects, "DevCluster", "a", reference("wrong-release-newer")).await;
-    let message = format!("wrong-release-newer has version v1.97.0, expected {VERSION}");
+    let message = format!("wrong-release-newer has version v1.97.0 instead of {VERSION}");
     wait_for_spec_error(&objects, "a", &["InvalidSpec", &message]).await;
     patch_spec(&objects, "DevCluster", "a", reference("wrong-release-custom")).await;
     create("wrong-release-custom", VERSION).await;
@@ -243,7 +248,7 @@ async fn upgrade_without_cluster(ctx: TestContext) {
     objects.create(upgrade("a-next", "a")).await.unwrap();
     for (type_, status) in [("Succeeded", "False"), ("Reconciling", "False"), ("Stalled", "True")] {
         let parts: &[&str] =
-            if status == "True" { &["ClusterNotFound", "no DevCluster named a"] } else { &[] };
+            if status == "True" { &["ClusterNotFound", "DevCluster \"a\" not found"] } else { &[] };
         objects.wait_for_condition("ClusterUpgrade", "a-next", type_, status, parts).await;
     }
     objects.create(cluster("a", "upgrade-without-cluster")).await.unwrap();
@@ -273,7 +278,7 @@ async fn pool_without_cluster(ctx: TestContext) {
             "p",
             "Stalled",
             "True",
-            &["ClusterNotFound", "no DevCluster named late"],
+            &["ClusterNotFound", "DevCluster \"late\" not found"],
         )
         .await;
     objects.create(cluster("late", "pool-alone")).await.unwrap();

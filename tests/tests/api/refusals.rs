@@ -61,7 +61,7 @@ async fn key_of_cluster(ctx: TestContext) {
     wait_until_capacity_blocked(&objects, "a").await;
     let files = |key: &str| json!({"files": [{"path": "/k", "contentFrom": {"name": "a-ca", "key": key}}]});
     create(&objects, "b", files("tls.key")).await;
-    is_refused(&objects, "b", &["a-ca", "not given out"]).await;
+    is_refused(&objects, "b", &["a-ca", "cannot be copied to nodes"]).await;
     is_accepted_with(&objects, "b", files("tls.crt")).await;
     delete_clusters(&objects, &["a", "b"]).await;
 }
@@ -84,7 +84,7 @@ async fn large_values(ctx: TestContext) {
     create(&objects, "a", json!({"addons": [{"name": "metallb", "values": {"a": "x".repeat(130 << 10)}}]}))
         .await;
     objects
-        .wait_for_condition("DevCluster", "a", "AddonsReady", "False", &["metallb", "at most 120 KiB"])
+        .wait_for_condition("DevCluster", "a", "AddonsReady", "False", &["metallb", "the limit is 120 KiB"])
         .await;
     delete_clusters(&objects, &["a"]).await;
 }

@@ -133,7 +133,7 @@ impl Guest {
             (Some(code), _) => code,
             (None, Some(signal)) => 128 + signal,
             (None, None) => {
-                return Err(malformed("found neither an exit code nor a signal".to_owned()));
+                return Err(malformed("the response has neither an exit code nor a signal".to_owned()));
             }
         };
         Ok(CommandOutput { exit_code, stdout: decode(status.out_data)?, stderr: decode(status.err_data)? })

@@ -23,7 +23,7 @@ pub enum GuestError {
         reason: String,
     },
     /// A short command did not end in time. It may still be running.
-    #[error("{description} in {domain} did not end within {} s; it may still be running", timeout.as_secs_f32())]
+    #[error("{description} in {domain} did not finish within {} s; it may still be running", timeout.as_secs_f32())]
     Unfinished {
         domain: String,
         /// Description of the command.
@@ -43,7 +43,7 @@ pub enum GuestError {
         message: String,
     },
     /// The request is invalid. Nothing was sent.
-    #[error("{description}: found {found}, expected {expected}; nothing was sent to the guest")]
+    #[error("invalid {description}: got {found}, expected {expected}; nothing was sent to the guest")]
     Invalid {
         /// The invalid part of the request.
         description: String,

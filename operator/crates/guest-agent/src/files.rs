@@ -88,7 +88,7 @@ impl Guest {
                 return Err(GuestError::Malformed {
                     domain: self.domain.clone(),
                     command: "guest-file-write".to_owned(),
-                    reason: format!("found {} written bytes, expected {}", written.count, chunk.len()),
+                    reason: format!("only {} of {} bytes were written", written.count, chunk.len()),
                 });
             }
         }

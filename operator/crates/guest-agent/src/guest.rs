@@ -76,7 +76,7 @@ impl Guest {
         let value = answer
             .get_mut("return")
             .map(Value::take)
-            .ok_or_else(|| malformed("found no field \"return\"".to_owned()))?;
+            .ok_or_else(|| malformed("the field \"return\" is missing".to_owned()))?;
         serde_json::from_value(value).map_err(|error| malformed(error.to_string()))
     }
 }

@@ -95,11 +95,7 @@ impl Guest {
         let exit_code: i32 = result.trim().parse().map_err(|_| GuestError::Malformed {
             domain: self.domain.clone(),
             command: "guest-file-read".to_owned(),
-            reason: format!(
-                "found {1:?} in {0}, expected an exit code",
-                record(token, "result"),
-                result.trim()
-            ),
+            reason: format!("invalid exit code {1:?} in {0}", record(token, "result"), result.trim()),
         })?;
         if exit_code == 0 {
             return Ok(JobState::Succeeded);

@@ -19,7 +19,7 @@ pub enum HypervisorError {
         message: String,
     },
     /// The host did not respond in time. The operation may have succeeded, or may still succeed.
-    #[error("{operation}: no answer within {} s", timeout.as_secs_f32())]
+    #[error("{operation}: timed out after {} s", timeout.as_secs_f32())]
     TimedOut {
         /// The attempted operation.
         operation: String,
@@ -43,7 +43,9 @@ pub enum HypervisorError {
         object: String,
     },
     /// An object with this name has another owner or other settings. Nothing was changed.
-    #[error("{operation}: {object} already exists: found {found}, expected {expected}; nothing was changed")]
+    #[error(
+        "{operation}: {object} already exists but does not match: it has {found} instead of {expected}; nothing was changed"
+    )]
     Conflict {
         /// The attempted operation.
         operation: String,

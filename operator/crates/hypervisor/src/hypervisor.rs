@@ -20,7 +20,7 @@ macro_rules! read {
             HostResponse::$response(content) => Ok(content),
             _ => Err(HypervisorError::OperationFailed {
                 operation: "read the response".to_owned(),
-                message: concat!("found the response to another call, expected ", stringify!($response))
+                message: concat!("received the response to another call, expected ", stringify!($response))
                     .to_owned(),
             }),
         }

@@ -171,7 +171,7 @@ impl HostRequest {
             Self::Domain { name } => format!("read domain {name}"),
             Self::Network { name } => format!("read network {name}"),
             Self::Volume { name } => format!("read volume {name}"),
-            Self::HasDirectory { path } => format!("look for the directory {path}"),
+            Self::HasDirectory { path } => format!("check the directory {path}"),
             Self::FreeSpace => "read the free space of the storage pool".to_owned(),
             Self::EnsureNetwork { spec } => format!("create network {}", spec.name),
             Self::ReserveAddress { network, reservation, .. } => {
@@ -197,9 +197,9 @@ impl HostRequest {
             Self::UndefineDomain { name, .. } => format!("undefine domain {name}"),
             Self::DisownDomain { name, .. } => format!("disown domain {name}"),
             Self::DisownNetwork { name, .. } => format!("disown network {name}"),
-            Self::CreateSnapshot { domain, .. } => format!("create a snapshot of domain {domain}"),
-            Self::CommitSnapshot { domain, .. } => format!("commit the snapshot of domain {domain}"),
-            Self::RevertToSnapshot { domain, .. } => format!("revert domain {domain} to its snapshot"),
+            Self::CreateSnapshot { domain, .. } => format!("create a disk checkpoint of domain {domain}"),
+            Self::CommitSnapshot { domain, .. } => format!("commit the disk checkpoint of domain {domain}"),
+            Self::RevertToSnapshot { domain, .. } => format!("revert domain {domain} to its disk checkpoint"),
             Self::CopyDisks { machines } => format!("copy the disks of {} domains", machines.len()),
             Self::AttachDisk { domain, disk, .. } => {
                 format!("attach disk {} to domain {domain}", disk.serial)

@@ -318,7 +318,7 @@ impl AttachedDisk {
         let (serial, length) = (&self.serial, self.serial.chars().count());
         (length == 0 || length > Self::SERIAL_LIMIT || !serial.chars().all(is_allowed)).then(|| {
             format!(
-                "found disk serial {serial:?}, expected 1 to {} letters, digits, - and _",
+                "invalid disk serial {serial:?}: must be 1 to {} letters, digits, - and _",
                 Self::SERIAL_LIMIT
             )
         })

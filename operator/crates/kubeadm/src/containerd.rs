@@ -19,7 +19,7 @@ pub(crate) const PROXY_DROP_IN: &str = "/etc/systemd/system/containerd.service.d
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ContainerdError {
     #[error(
-        "invalid registryMirrors[{index}].registry: found {found:?}, expected a host with an optional port, for example docker.io or registry.example:5000, or _default"
+        "invalid registryMirrors[{index}].registry {found:?}: must be a host with an optional port, such as docker.io or registry.example:5000, or _default"
     )]
     Registry {
         index: usize,
@@ -27,7 +27,7 @@ pub enum ContainerdError {
         found: String,
     },
     #[error(
-        "invalid endpoint in registryMirrors[{index}] ({registry}): found {found:?}, expected a URL that starts with http:// or https://"
+        "invalid endpoint {found:?} in registryMirrors[{index}] ({registry}): must be a URL that starts with http:// or https://"
     )]
     Endpoint {
         index: usize,
@@ -37,7 +37,7 @@ pub enum ContainerdError {
     },
     /// The name of a CA is invalid.
     #[error(
-        "invalid trustedCAs[{index}].name: found {found:?}, expected lower-case letters, digits, - and ., starting with a letter or digit"
+        "invalid trustedCAs[{index}].name {found:?}: must consist of lower-case letters, digits, - and ., and start with a letter or digit"
     )]
     CaName {
         index: usize,
@@ -46,7 +46,7 @@ pub enum ContainerdError {
     },
     /// The certificate of a CA is not in PEM format.
     #[error(
-        "invalid trustedCAs[{index}].pem ({name}): found no PEM block CERTIFICATE; provide the certificate in PEM format"
+        "invalid trustedCAs[{index}].pem ({name}): it does not contain a CERTIFICATE block; provide the certificate in PEM format"
     )]
     CaPem {
         index: usize,

@@ -1,6 +1,6 @@
 //! The command that finds out why a node does not come up.
 
-/// The bash script. It prints one line if a certificate has expired or the kubelet or a static pod keeps ending, and otherwise nothing.
+/// The bash script. It prints one line if a certificate has expired or the kubelet or a static pod is crash-looping, and otherwise nothing.
 pub const SCRIPT: &str = concat!(
     include_str!("last-error.sh"),
     include_str!("certificates/expired.sh"),

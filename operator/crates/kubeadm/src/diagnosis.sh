@@ -1,4 +1,4 @@
-# Says if certificates have expired, or prints the last error of a kubelet or static pod that keeps ending. It changes nothing.
+# Says if certificates have expired, or prints the last error of a kubelet or static pod that is crash-looping. It changes nothing.
 shopt -s nullglob
 root=${1:-}
 [ -e "$root/var/lib/kubelet/config.yaml" ] || exit 0
@@ -10,7 +10,7 @@ report() { last_error "$1" && exit 0; }
 # kubeadm starts the kubelet before all of its files exist, so one restart means nothing.
 read -r -d '' restarts state < <(systemctl show --value --property NRestarts kubelet; systemctl show --value --property SubState kubelet)
 if ((restarts > 1)) && [ "$state" != running ]; then
-  report 'the kubelet keeps ending' < <(journalctl --identifier kubelet --output cat --lines 300)
+  report 'the kubelet is crash-looping' < <(journalctl --identifier kubelet --output cat --lines 300)
 fi
 
 # Each component needs those before it.
@@ -29,8 +29,8 @@ for name in etcd kube-apiserver kube-controller-manager kube-scheduler; do
   if ((${number%.log} == 0)) || [ ! "${logs[0]}" -nt "$root/run/systemd/generator" ]; then continue; fi
   # Linux shortens the names of processes.
   if ! pgrep --exact "${name:0:15}" >/dev/null; then
-    report "$name keeps ending" < <(tail --lines 300 "${logs[0]}")
+    report "$name is crash-looping" < <(tail --lines 300 "${logs[0]}")
   elif [ -n "${logs[1]:-}" ] && ((${number%.log} > 1)) && [ -n "$(find "${logs[1]}" -mmin -1)" ]; then
-    report "$name keeps ending" < <(tail --lines 300 "${logs[1]}")
+    report "$name is crash-looping" < <(tail --lines 300 "${logs[1]}")
   fi
 done

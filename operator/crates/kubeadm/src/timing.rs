@@ -58,14 +58,14 @@ pub struct TimingSetting {
     pub reason: &'static str,
 }
 
-const ETCD_REASON: &str = "a late answer from etcd must not make a working API server unready or restart it; a hanging etcd is detected this much later";
-const LEASE_REASON: &str = "a component that renews its lease too late exits, and restarting it takes an emulated processor a minute; a dead leader is replaced after up to two minutes";
+const ETCD_REASON: &str = "a slow response from etcd must not make a working API server unready or restart it; in return, a hanging etcd is detected later";
+const LEASE_REASON: &str = "a component that renews its lease too late exits, and restarting it takes a minute on an emulated CPU; a dead leader is replaced after up to two minutes";
 const RENEW_REASON: &str = "must be shorter than the lease";
 const RETRY_REASON: &str =
     "an idle cluster writes less; a standby checks less often whether the lease has expired";
-const SLOW_REQUEST_REASON: &str = "on an emulated processor most requests take longer than the default, and etcd reports each of them; requests of up to 10 s are not reported";
+const SLOW_REQUEST_REASON: &str = "on an emulated CPU most requests take longer than the default, and etcd reports each of them; requests of up to 10 s are not reported";
 const PREEMPTION_REASON: &str = "the Go runtime interrupts goroutines that run for more than 10 ms, which under emulation is nearly always; a goroutine in a tight loop can delay the others of its process";
-const PROCESSORS_REASON: &str = "the Go runtime spends less time on distributing goroutines, about 15 % of an idle control plane; the process uses one processor at most, also where the machine has more";
+const PROCESSORS_REASON: &str = "the Go runtime spends less time on scheduling goroutines, which is about 15 % of the CPU time of an idle control plane; the process uses at most one CPU, even if the machine has more";
 
 /// The settings in which `Relaxed` differs from `Standard`.
 pub const RELAXED_SETTINGS: &[TimingSetting] = &[
@@ -137,14 +137,14 @@ pub const RELAXED_SETTINGS: &[TimingSetting] = &[
         name: "heartbeat-interval",
         standard: "100",
         relaxed: "500",
-        reason: "milliseconds; fewer wake-ups, and members on a busy host still hear each other in time",
+        reason: "milliseconds; etcd wakes up less often, and the heartbeats of members on a busy host still arrive in time",
     },
     TimingSetting {
         target: SettingTarget::EtcdArgument,
         name: "election-timeout",
         standard: "1000",
         relaxed: "5000",
-        reason: "milliseconds; ten heartbeats, as with the default; a dead leader is replaced after 5 s",
+        reason: "milliseconds; this is ten heartbeat intervals, as with the default; a dead leader is replaced after 5 s",
     },
     TimingSetting {
         target: SettingTarget::EtcdArgument,
@@ -228,28 +228,28 @@ pub const RELAXED_SETTINGS: &[TimingSetting] = &[
         name: "GODEBUG",
         standard: "",
         relaxed: "asyncpreemptoff=1",
-        reason: "as for the static pods",
+        reason: "the same reason as for the static pods",
     },
     TimingSetting {
         target: SettingTarget::KubeletEnvironment,
         name: "GOMAXPROCS",
         standard: "",
         relaxed: "1",
-        reason: "as for the static pods",
+        reason: "the same reason as for the static pods",
     },
     TimingSetting {
         target: SettingTarget::ContainerdEnvironment,
         name: "GODEBUG",
         standard: "",
         relaxed: "asyncpreemptoff=1",
-        reason: "as for the static pods; the shims of the containers inherit the variable",
+        reason: "the same reason as for the static pods; the shims of the containers inherit the variable",
     },
     TimingSetting {
         target: SettingTarget::ContainerdEnvironment,
         name: "GOMAXPROCS",
         standard: "",
         relaxed: "1",
-        reason: "as for the static pods; importing a container image takes one processor at most",
+        reason: "the same reason as for the static pods; importing a container image uses at most one CPU",
     },
     TimingSetting {
         target: SettingTarget::ContainerdRuntime,
@@ -270,7 +270,7 @@ pub const RELAXED_SETTINGS: &[TimingSetting] = &[
         name: "stats_collect_period",
         standard: "10",
         relaxed: "300",
-        reason: "seconds; containerd measures snapshots less often; the disk usage that it reports for containers and images is up to five minutes old",
+        reason: "seconds; containerd measures its file system snapshots less often; the disk usage that it reports for containers and images is up to five minutes old",
     },
     TimingSetting {
         target: SettingTarget::StaticPodProbe,
@@ -291,14 +291,14 @@ pub const RELAXED_SETTINGS: &[TimingSetting] = &[
         name: "readinessProbe.timeoutSeconds",
         standard: "1",
         relaxed: "15",
-        reason: "a busy emulated processor answers late, and a slow name server is better than none; CoreDNS gets requests for up to 45 s after it hangs",
+        reason: "a busy emulated CPU responds slowly, and a slow DNS server is better than none; CoreDNS still receives requests for up to 45 s after it hangs",
     },
     TimingSetting {
         target: SettingTarget::CoreDnsProbe,
         name: "livenessProbe.timeoutSeconds",
         standard: "5",
         relaxed: "15",
-        reason: "a restart because of a late answer would make the emulated processor busier",
+        reason: "restarting CoreDNS because of a slow response would add even more load to the emulated CPU",
     },
     TimingSetting {
         target: SettingTarget::CoreDnsProbe,

@@ -1,4 +1,4 @@
-//! Runs the script that finds a component which keeps ending, on the logs of a node in a temporary directory.
+//! Runs the script that finds a component which is crash-looping, on the logs of a node in a temporary directory.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod common;
@@ -37,7 +37,7 @@ fn static_pod_that_keeps_ending_gives_its_last_error() {
     let ended = format!("{HEALTHY_KUBELET}; pgrep() {{ false; }}");
     assert_eq!(
         diagnose("ended", &ended, "2.log"),
-        "kube-apiserver keeps ending: \"command failed\" err=\"no policy\"\n"
+        "kube-apiserver is crash-looping: \"command failed\" err=\"no policy\"\n"
     );
     assert_eq!(diagnose("first", &ended, "0.log"), "");
     assert_eq!(diagnose("running", &format!("{HEALTHY_KUBELET}; pgrep() {{ true; }}"), "2.log"), "");
@@ -47,7 +47,7 @@ fn static_pod_that_keeps_ending_gives_its_last_error() {
 fn kubelet_that_keeps_ending_comes_first() {
     let programs = "systemctl() { case $* in *NRestarts*) echo 4 ;; *) echo auto-restart ;; esac; }
         journalctl() { echo 'E0101 00:00:01.1 1 run.go:72] bad setting, path: &TypeMeta{}'; }";
-    assert_eq!(diagnose("kubelet", programs, "2.log"), "the kubelet keeps ending: bad setting\n");
+    assert_eq!(diagnose("kubelet", programs, "2.log"), "the kubelet is crash-looping: bad setting\n");
 }
 
 #[test]

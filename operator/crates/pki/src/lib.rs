@@ -31,7 +31,7 @@ pub enum PkiError {
     },
     /// A key or certificate is malformed.
     #[error(
-        "cannot parse {what}: found {found}, expected {expected}; restore the Secret from a backup, and delete it only if you recreate the cluster"
+        "cannot parse {what}: got {found}, expected {expected}; restore the Secret from a backup, and delete it only if you recreate the cluster"
     )]
     Malformed {
         /// The key or certificate.
@@ -49,7 +49,7 @@ pub enum PkiError {
         what: String,
     },
     /// Certificates cannot represent the time.
-    #[error("generating {what} failed: found Unix time {seconds}, expected 0 to 253402300799 (year 9999)")]
+    #[error("generating {what} failed: Unix time {seconds} is not between 0 and 253402300799 (year 9999)")]
     InvalidTime {
         /// The key or certificate.
         what: String,

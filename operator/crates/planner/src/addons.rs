@@ -94,7 +94,7 @@ pub fn oversized(cluster: &DevClusterSpec) -> Vec<(&str, String)> {
     let describe = |(name, size): (_, usize)| {
         let (found, limit) = (size.div_ceil(1 << 10), MAX_VALUES >> 10);
         let message = format!(
-            "{name}: found values of {found} KiB, expected at most {limit} KiB: leave out those that equal the chart's defaults"
+            "{name}: the values have {found} KiB, but the limit is {limit} KiB: remove the values that equal the chart's defaults"
         );
         (name, message)
     };

@@ -79,7 +79,7 @@ pub enum AllocationError {
         pod_cidr: Ipv4Net,
     },
     #[error(
-        "machine {machine} needs the address at position {index} of the node CIDR, as in its snapshot, and another machine has it: give each pool of the snapshot to one NodePool"
+        "machine {machine} needs the address at position {index} of the node CIDR, as in its snapshot, but another machine already uses that address: reference each pool of the snapshot in only one NodePool"
     )]
     Taken { machine: String, index: u32 },
 }

@@ -179,11 +179,11 @@ pub fn check_fit(
     let (left, limit_text, requested) = (display(left), display(limit), display(request));
     Err(if request > limit {
         format!(
-            "host {host} has {limit_text} of {resource} for machines ({details}), and this machine requests {requested}: it never fits; reduce this machine's {field}, or raise the host's {setting}"
+            "host {host} has {limit_text} of {resource} for machines ({details}), but this machine requests {requested}, so it can never fit: reduce this machine's {field}, or raise the host's {setting}"
         )
     } else {
         format!(
-            "host {host} has {left} of {limit_text} of {resource} left for machines ({details}), and this machine requests {requested}: delete machines, reduce this machine's {field}, or raise the host's {setting}"
+            "host {host} has {left} of {limit_text} of {resource} left for machines ({details}), but this machine requests {requested}: delete machines, reduce this machine's {field}, or raise the host's {setting}"
         )
     })
 }
@@ -201,7 +201,7 @@ pub fn check_wake(
         return Ok(());
     }
     Err(format!(
-        "the cluster needs {} of memory to wake, and host {host} has {} left for its namespace: hibernate or delete another cluster, or raise the host's memoryOvercommitPercent or memoryPerNamespace",
+        "the cluster needs {} of memory to wake, but host {host} has {} left for its namespace: hibernate or delete another cluster, or raise the host's memoryOvercommitPercent or memoryPerNamespace",
         display(memory_bytes),
         display(left),
     ))
@@ -229,7 +229,7 @@ pub fn check_restore(
         Resource::NamespaceMemory => ("memory", "memoryPerNamespace"),
     };
     Err(format!(
-        "the machines of the snapshot need {} of {resource}, and host {host} has {} for this cluster: make room there, or raise the host's {setting}",
+        "the machines of the snapshot need {} of {resource}, but host {host} has only {} for this cluster: free resources on the host, or raise the host's {setting}",
         display(shortage.request),
         display(shortage.left),
     ))
@@ -250,7 +250,7 @@ pub fn check_snapshots_fit(
         return Ok(());
     }
     Err(format!(
-        "host {host} has {} of {} of disk space left for machines, and snapshots of the control planes' disks need up to {}: delete machines, or raise the host's diskOvercommitPercent",
+        "host {host} has {} of {} of disk space left for machines, but the disk checkpoints of the control plane nodes need up to {}: delete machines, or raise the host's diskOvercommitPercent",
         display(left),
         display(disk),
         display(bytes),
@@ -318,7 +318,7 @@ mod tests {
     fn machine_larger_than_the_host_never_fits() {
         for request in [request(15, 1), request(1, 101)] {
             let message = check_fit("h", &CAPACITY, &[], &[], request).unwrap_err();
-            assert!(message.contains("never fits"), "{message}");
+            assert!(message.contains("never fit"), "{message}");
         }
     }
 

@@ -181,7 +181,7 @@ crate::effect::effects! {
         RestoreAllocations => "restoring lost allocations",
         /// Release the node CIDR that another cluster has too. This happens if the allocation of one was
         /// still being written when the other was chosen.
-        ReleaseNodeCidr => "releasing a node CIDR that another cluster has too",
+        ReleaseNodeCidr => "releasing a node CIDR that another cluster also uses",
         /// Create the certificate authorities and store them in Secrets.
         CreatePki => "creating the certificate authorities",
         /// Set the owner references of the Secrets as the deletion policy requires. The garbage collector must not
@@ -189,7 +189,7 @@ crate::effect::effects! {
         UpdateSecretOwners => "updating the owner references of the Secrets",
         /// Create and start the network.
         EnsureNetwork => "creating the network",
-        UpdateNetwork => "updating the names and the peers of the network",
+        UpdateNetwork => "updating the DNS records and the peers of the network",
         /// Delete allocations and DHCP reservations of machines that do not exist.
         DeleteStaleReservations => "deleting stale DHCP reservations",
         /// Restore missing DHCP reservations of running machines.
@@ -223,7 +223,7 @@ crate::effect::effects! {
         /// Write the administrator's kubeconfig to its Secret.
         WriteKubeconfig => "writing the kubeconfig",
         /// Create or delete a Job that installs or removes an add-on.
-        ChangeAddons(AddonChange) => "changing the Jobs of add-ons",
+        ChangeAddons(AddonChange) => "updating the Jobs that install add-ons",
         /// Create the next `ClusterUpgrade` towards the version in the spec.
         CreateUpgrade(String, Version) => "creating the upgrade to the version in the spec",
         /// Delete upgrades that are obsolete or exceed the history limit. If the cluster is being deleted,
@@ -233,7 +233,7 @@ crate::effect::effects! {
         DeleteMachines => "deleting the machines",
         DeleteNetwork => "deleting the network",
         /// Remove Seedbed's metadata from the network and leave the network as it is.
-        DisownNetwork => "disowning the network",
+        DisownNetwork => "releasing the network from Seedbed's management",
         DeleteSecrets => "deleting Secrets and allocations",
         RemoveFinalizer => "removing the finalizer",
     }
@@ -328,7 +328,7 @@ pub fn decide(observed: &ClusterObservation, assessment: &Assessment) -> Decisio
         if observed.initialized {
             return stalled(
                 Reason::NotInitialized,
-                "the DevMachine of the control plane was deleted, and the cluster's data with it: restore a snapshot, or delete the DevCluster and create it again",
+                "the DevMachine of the control plane was deleted, together with the cluster's data: restore a snapshot, or delete the DevCluster and create it again",
             );
         }
         // The machine comes first. It is allocated an address while the network is created, so that the network
@@ -388,7 +388,7 @@ fn decide_maintenance(observed: &ClusterObservation, assessment: &Assessment) ->
     if observed.upgrading && observed.control_planes.iter().any(|machine| machine.awaits_successor) {
         return stalled(
             Reason::WaitingForReplacement,
-            "the last control plane was deleted during an upgrade, so it can be neither upgraded nor replaced: set spec.deletionPolicy to Snapshot, delete the DevCluster, and restore its final snapshot",
+            "the last control plane node was deleted during an upgrade, so it can be neither upgraded nor replaced: set spec.deletionPolicy to Snapshot, delete the DevCluster, and restore its final snapshot",
         );
     }
     if !observed.orphaned_nodes.is_empty() {
@@ -440,7 +440,7 @@ fn decide_maintenance(observed: &ClusterObservation, assessment: &Assessment) ->
 }
 
 fn wait_for_restore(restore: &str) -> Decision {
-    wait(Reason::Restoring, format!("ClusterRestore {restore} replaces the machines"), RequeueHint::Later)
+    wait(Reason::Restoring, format!("ClusterRestore {restore} is replacing the machines"), RequeueHint::Later)
 }
 
 /// Decides the next step if certificate authorities are missing. A control plane that was started with the

@@ -77,7 +77,7 @@ impl Step {
             Self::Record(None) => return None,
             Self::Record(Some(recovery)) if recovery.fenced.is_empty() => return None,
             Self::Record(Some(_)) | Self::StartJob(_) => "rebuilding etcd",
-            Self::DeleteFenced(_) => "etcd is rebuilt; deleting the other control plane machines",
+            Self::DeleteFenced(_) => "etcd has been rebuilt; deleting the other control plane machines",
         };
         Some(Wait::new(Reason::RecoveringEtcd, message))
     }
@@ -157,7 +157,8 @@ fn finish(observed: &RecoveryObservation, recovery: &Recovery) -> Option<Step> {
     }
     let mut loss = quorum::loss(&kept)?;
     if loss.reason == Reason::EtcdQuorumLost {
-        loss.message += "; remove the field first, because its value is from before this loss";
+        loss.message +=
+            "; remove the field first, because its current value was set before this loss of quorum";
     }
     Some(Step::Wait(loss))
 }
@@ -168,12 +169,12 @@ fn source_problem(members: &[Member], from: &str) -> Option<Step> {
         let names: Vec<_> = members.iter().map(|member| member.name.as_str()).collect();
         let names = names.join(", ");
         return Some(failure(format!(
-            "spec.controlPlane.recoverFrom: found {from}, expected one of {names}"
+            "spec.controlPlane.recoverFrom: invalid value {from}: must be one of {names}"
         )));
     };
     let why = source.absence()?;
     Some(failure(format!(
-        "spec.controlPlane.recoverFrom: {from} is {why}, expected a running machine: bring it back, or name another one"
+        "spec.controlPlane.recoverFrom: {from} is {why}, but the recovery needs a running machine: start it, or name another one"
     )))
 }
 
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[rstest]
-    #[case::typo("cp-7", "expected one of cp-0, cp-1, cp-2")]
+    #[case::typo("cp-7", "must be one of cp-0, cp-1, cp-2")]
     #[case::lost("cp-1", "cp-1 is lost")]
     #[case::halted("cp-2", "cp-2 is halted")]
     fn unusable_source_changes_nothing(#[case] from: &str, #[case] expected: &str) {

@@ -32,7 +32,7 @@ pub const ADDON_REVISION: Format = Format(1);
 /// Something has a format that only a later operator knows.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{what}: found format version {found}, expected at most {known}; a later version of the operator wrote it, so this one changes nothing: install that version"
+    "{what} has format version {found}, but this operator supports only versions up to {known}, so it changes nothing: install the newer version of the operator that wrote it"
 )]
 pub struct NewerFormat {
     what: String,

@@ -61,7 +61,7 @@ pub fn check(settings: Option<&MachineHealthCheck>, machines: &[CheckedMachine])
         settings.map_or(total, |settings| node_pool::resolve(&settings.max_unhealthy, total, false));
     if unhealthy.len() > maximum as usize {
         return HealthCheckResult::Blocked(format!(
-            "spec.machineHealthCheck replaces none of {}, because maxUnhealthy allows {maximum}: correct the cause, or increase it",
+            "spec.machineHealthCheck does not replace {}, because more machines are unhealthy than maxUnhealthy ({maximum}) allows: fix the cause, or increase maxUnhealthy",
             names()
         ));
     }
@@ -78,7 +78,7 @@ pub fn check(settings: Option<&MachineHealthCheck>, machines: &[CheckedMachine])
             HealthCheckResult::Blocked(why)
         }
         None => HealthCheckResult::Blocked(format!(
-            "the operator does not replace {} until a majority of the control planes is Ready and none is being deleted",
+            "the operator does not replace {} until a majority of the control plane nodes is Ready and none is being deleted",
             names()
         )),
     }
@@ -156,7 +156,7 @@ mod tests {
         let HealthCheckResult::Blocked(why) = check_with(states, IntOrPercent::Int(1)) else {
             panic!("{states}")
         };
-        assert!(why.contains("majority of the control planes"), "{why}");
+        assert!(why.contains("majority of the control plane nodes"), "{why}");
     }
 
     #[test]
@@ -173,7 +173,12 @@ mod tests {
         let HealthCheckResult::Blocked(why) = check_with("Rnnr", IntOrPercent::Int(1)) else {
             panic!("replaced")
         };
-        assert!(why.contains("none of m1, m2, because maxUnhealthy allows 1"), "{why}");
+        assert!(
+            why.contains(
+                "not replace m1, m2, because more machines are unhealthy than maxUnhealthy (1) allows"
+            ),
+            "{why}"
+        );
         assert_eq!(check_with("Rnnr", IntOrPercent::Percent("50%".into())), replaces("m1"));
     }
 

@@ -79,6 +79,6 @@ pub fn while_waking(own: &ReadySummary, elapsed: SignedDuration) -> Option<Ready
 pub fn waking() -> ReadySummary {
     ReadySummary::Progressing(
         Reason::Waking,
-        "the machines start, and their nodes or CoreDNS are not Ready yet".to_owned(),
+        "the machines are starting; their nodes or CoreDNS are not Ready yet".to_owned(),
     )
 }

@@ -34,7 +34,7 @@ pub fn protection(
         // The message leaves out the cause, which changes with each observation.
         Observed::Unknown(_) => {
             let message = format!(
-                "{machine} stays until the cluster's API says whether it holds volumes: wait, or set {field} to Delete to give them up"
+                "{machine} is not deleted until the API server reports whether it holds node-local volumes: wait, or set {field} to Delete to accept the loss of their data"
             );
             return Some(Wait { unknown: true, ..Wait::new(Reason::ChildClusterUnreachable, message) });
         }
@@ -42,7 +42,7 @@ pub fn protection(
     let mut listed: Vec<String> = claims.iter().take(MAX_LISTED).cloned().collect();
     listed.extend((claims.len() > MAX_LISTED).then(|| format!("{} more", claims.len() - MAX_LISTED)));
     let message = format!(
-        "{machine} stays, because it holds the data of PersistentVolumeClaim {}: to give the data up, delete the claims or the DevMachine, or set {field} to Delete",
+        "{machine} is not deleted, because it holds the data of PersistentVolumeClaim {}: to delete it together with the data, delete the claims or the DevMachine, or set {field} to Delete",
         listed.join(", ")
     );
     Some(Wait { stalled: true, ..Wait::new(Reason::LocalVolumesProtected, message) })

@@ -35,7 +35,7 @@ use crate::hibernation::Rest;
 const MAX_ATTEMPTS: i32 = 3;
 
 /// The message of a machine that runs the job for the disks of a snapshot.
-pub const RESUMING: &str = "the node starts from the disks of the snapshot";
+pub const RESUMING: &str = "the node is starting from the disks of the snapshot";
 
 /// Returns true if this attempt of a machine from a snapshot keeps the node on its disks. Later ones join again.
 pub fn resumes(attempt: i32) -> bool {
@@ -304,7 +304,7 @@ crate::effect::effects! {
         /// Release the allocations of the machine.
         Deallocate => "releasing the allocated address",
         /// Remove Seedbed's metadata from the domain and leave the domain as it is.
-        Disown => "disowning the machine",
+        Disown => "releasing the machine from Seedbed's management",
         RemoveFinalizer => "removing the finalizer",
     }
 }
@@ -330,9 +330,11 @@ pub fn decide(observed: &MachineObservation) -> Decision {
         Some(domain) if observed.rest == Some(Rest::ShutDown) && domain.power != Power::Off => {
             power::shut_down(observed, domain)
         }
-        _ if observed.rest.is_some() && !is_on(&observed.domain) => {
-            wait(Reason::Hibernated, "off, because its cluster hibernates", RequeueHint::Resync)
-        }
+        _ if observed.rest.is_some() && !is_on(&observed.domain) => wait(
+            Reason::Hibernated,
+            "the machine is off, because its cluster is hibernated",
+            RequeueHint::Resync,
+        ),
         // With a new disk, the machine would never be its node again.
         _ if has_joined && !is_on(&observed.domain) && observed.root_volume == Observed::Known(false) => {
             wait(
@@ -344,7 +346,7 @@ pub fn decide(observed: &MachineObservation) -> Decision {
         _ if observed.fenced && is_on(&observed.domain) => Decision::Run(Effect::PowerOff),
         _ if observed.fenced => wait(
             Reason::RecoveringEtcd,
-            "powered off, because spec.controlPlane.recoverFrom of the DevCluster names another machine",
+            "the machine is powered off, because spec.controlPlane.recoverFrom of the DevCluster names another machine",
             RequeueHint::Later,
         ),
         Some(domain) => power::decide(observed, domain),
@@ -367,7 +369,11 @@ fn stop_for_restore(domain: &Observed<Option<Domain>>, shutdown: Shutdown) -> De
             Shutdown::Overdue => Decision::Run(Effect::PowerOff),
         };
     }
-    wait(Reason::Restoring, "off, because a ClusterRestore replaces the machines", RequeueHint::Later)
+    wait(
+        Reason::Restoring,
+        "the machine is off, because a ClusterRestore is replacing the machines",
+        RequeueHint::Later,
+    )
 }
 
 /// Decides the next step until the guest is running.
@@ -433,7 +439,7 @@ fn decide_bootstrap(observed: &MachineObservation) -> Decision {
             start_attempt(observed, joins * MAX_ATTEMPTS + 1)
         }
         Some(BootstrapAttempt { phase: BootstrapPhase::Failed, number }) if is_last_attempt(number) => {
-            let job = if observed.resumes { "the start from the disks of the snapshot" } else { "kubeadm" };
+            let job = if observed.resumes { "starting from the disks of the snapshot" } else { "kubeadm" };
             stalled(Reason::BootstrapAttemptsExhausted, format!("{job} failed {MAX_ATTEMPTS} times"))
         }
         Some(BootstrapAttempt { phase: BootstrapPhase::Failed, number }) => {
@@ -450,7 +456,7 @@ fn decide_bootstrap(observed: &MachineObservation) -> Decision {
         Some(BootstrapAttempt { phase: BootstrapPhase::Succeeded, .. }) => decide_node(observed),
         Some(BootstrapAttempt { phase: BootstrapPhase::Other(phase), .. }) => {
             let message = format!(
-                "status.bootstrap.phase is {phase}, which only a later version of the operator knows: install that version"
+                "status.bootstrap.phase is {phase}, which only a newer version of the operator knows: install that version"
             );
             stalled(Reason::OperatorOutdated, message)
         }
@@ -476,7 +482,7 @@ fn start_attempt(observed: &MachineObservation, attempt: i32) -> Decision {
         return wait(
             Reason::RollingOut,
             format!(
-                "new workers of the pool have version {version}, and this machine has another one: the pool replaces it"
+                "new workers of the pool have version {version}, but this machine has a different version, so the pool replaces it"
             ),
             RequeueHint::Soon,
         );
@@ -510,7 +516,7 @@ fn join_blocked_by(observed: &MachineObservation) -> Option<&'static str> {
             Some("kubeadm has not finished on the control plane yet")
         }
         (JoinAfter::ControlPlaneNode, Observed::Known(ControlPlane::NodeNotReady)) => {
-            Some("the node of the control plane is not Ready yet")
+            Some("the control plane node is not Ready yet")
         }
         (_, Observed::Unknown(_)) => Some(UNREACHABLE),
     }
@@ -528,7 +534,7 @@ fn decide_node(observed: &MachineObservation) -> Decision {
         None if observed.node_missing => Decision::Run(Effect::RecordFailure),
         None if observed.had_node => {
             let next = match observed.role {
-                MachineRole::Worker => "the machine joins again within five minutes",
+                MachineRole::Worker => "the machine will rejoin within five minutes",
                 MachineRole::ControlPlane => {
                     "restart the kubelet in the guest, which registers its node only when it starts"
                 }

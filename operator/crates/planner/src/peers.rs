@@ -62,7 +62,7 @@ fn check(
     let host_name = host.metadata.name.as_deref().unwrap_or_default();
     if !host.spec.connects_peers {
         return Err(format!(
-            "host {host_name} lacks libvirt's hook seedbed-peers: install it, and set spec.connectsPeers"
+            "host {host_name} does not have the libvirt hook seedbed-peers: install it, and set spec.connectsPeers of the HypervisorHost"
         ));
     }
     let own = cluster.metadata.namespace.as_deref().zip(cluster.metadata.name.as_deref());
@@ -70,7 +70,9 @@ fn check(
     let peer = peer.filter(|peer| peer.peers().any(|named| Some(named) == own));
     let peer = peer.ok_or("it does not exist, or its spec.network.peers does not name this cluster")?;
     match peer.assigned_host() {
-        _ if peer.metadata.uid == cluster.metadata.uid => Err("it is this cluster: remove it".to_owned()),
+        _ if peer.metadata.uid == cluster.metadata.uid => {
+            Err("a cluster cannot be its own peer: remove it from spec.network.peers".to_owned())
+        }
         None => Err("it has no host yet".to_owned()),
         Some(other) if other != host_name => {
             Err(format!("it is on host {other}: create both with the same spec.hostRef"))
@@ -82,9 +84,9 @@ fn check(
 /// Returns the condition of a cluster that has peers. `is_applied` is true if the host has the links.
 pub fn condition(peers: &Peers, is_applied: bool) -> Option<ConditionUpdate> {
     let describe = |(name, link): &(String, Result<Link, String>)| match link {
-        Ok(Link { pods: Some(_), .. }) => format!("{name}: nodes and pods"),
+        Ok(Link { pods: Some(_), .. }) => format!("{name}: nodes and pods are reachable"),
         Ok(_) => format!(
-            "{name}: nodes, but no pods, because its podCIDR overlaps a range of this cluster or of another peer"
+            "{name}: nodes are reachable, but pods are not, because its podCIDR overlaps a range of this cluster or of another peer"
         ),
         Err(why) => format!("{name}: {why}"),
     };

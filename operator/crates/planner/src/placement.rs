@@ -67,21 +67,21 @@ enum Exclusion {
 impl Exclusion {
     fn describe(self, namespace: &str) -> String {
         match self {
-            Self::Lacks(Resource::Memory) => "too little memory left",
-            Self::Lacks(Resource::Disk) => "too little disk space left",
-            Self::Lacks(Resource::NamespaceMemory) => "too little of memoryPerNamespace left",
+            Self::Lacks(Resource::Memory) => "insufficient memory",
+            Self::Lacks(Resource::Disk) => "insufficient disk space",
+            Self::Lacks(Resource::NamespaceMemory) => "memoryPerNamespace would be exceeded",
             Self::NotReady => "not Ready",
             Self::Unschedulable => "unschedulable",
             Self::OtherNamespaces => {
                 return format!("namespaceSelector does not match namespace {namespace}");
             }
             Self::NoAddresses => "no free range in nodeAddressRange",
-            Self::RangeConflict => "cannot have the ranges of spec.network",
-            Self::NoEtcd => "simulated, so only for one control plane",
-            Self::Simulated => "simulated, so only by spec.hostSelector",
+            Self::RangeConflict => "the ranges in spec.network conflict with the host's",
+            Self::NoEtcd => "a simulated host supports only one control plane node",
+            Self::Simulated => "a simulated host is chosen only with spec.hostSelector",
             Self::NotSelected => "spec.hostSelector does not match",
-            Self::Emulated => "emulated processors",
-            Self::LessMemory => "no more memory left than the chosen host",
+            Self::Emulated => "emulated CPUs",
+            Self::LessMemory => "does not have more free memory than the chosen host",
         }
         .to_owned()
     }
@@ -132,7 +132,7 @@ pub fn choose(cluster: &NewCluster<'_>, hosts: &[Host<'_>]) -> Placement {
             format!("chose host {name} for {size}, where {} of memory was left", display(*left))
         }
         None if hosts.is_empty() => "no HypervisorHost exists: create one".to_owned(),
-        None => format!("no host can take {size}"),
+        None => format!("no host is available for a request of {size}"),
     };
     let reasons = excluded
         .into_iter()
@@ -253,15 +253,15 @@ mod tests {
         ];
         let expected = [
             "chose host roomy for 4.0Gi of memory and 20.0Gi of disk space, where 16.0Gi of memory was left",
-            "too little memory left: small (3.0Gi)",
+            "insufficient memory: small (3.0Gi)",
             "not Ready: down",
             "unschedulable: closed",
             "namespaceSelector does not match namespace web: theirs",
             "no free range in nodeAddressRange: crowded",
-            "cannot have the ranges of spec.network: overlapping",
-            "simulated, so only by spec.hostSelector: rehearsal",
-            "emulated processors: slow",
-            "no more memory left than the chosen host: tight",
+            "the ranges in spec.network conflict with the host's: overlapping",
+            "a simulated host is chosen only with spec.hostSelector: rehearsal",
+            "emulated CPUs: slow",
+            "does not have more free memory than the chosen host: tight",
         ];
         let placement = place(&json!({}), &hosts);
         assert_eq!((placement.host.as_deref(), placement.message), (Some("roomy"), expected.join("; ")));

@@ -99,8 +99,11 @@ pub fn loss(members: &[Member]) -> Option<Wait> {
     }
     let states: Vec<_> = members.iter().map(describe).collect();
     let stalled = lost * 2 >= voters.len();
-    let advice =
-        if stalled { "to rebuild etcd" } else { "bring the machines back, or, if they are lost for good" };
+    let advice = if stalled {
+        "to rebuild etcd"
+    } else {
+        "start the machines again, or, if they are permanently lost"
+    };
     let message = format!(
         "etcd has no quorum: {}; {advice}, set spec.controlPlane.recoverFrom to {}",
         states.join(", "),

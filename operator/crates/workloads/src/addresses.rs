@@ -16,17 +16,17 @@ pub(crate) fn services_with_unavailable_address(inventory: &Inventory) -> Vec<Fi
         let (field, addresses) = requested(&service)?;
         addresses.split(',').filter_map(|text| text.trim().parse::<Ipv4Addr>().ok()).find_map(|address| {
             let problem = if !ranges.iter().any(|range| contains(range, address)) {
-                "which is in no IPAddressPool".to_owned()
+                "which is not in any IPAddressPool".to_owned()
             } else if has_address(&service, address) {
                 return None;
             } else {
                 format!(
-                    "which {} has",
+                    "which {} already uses",
                     services.clone().find(|other| has_address(other, address))?.describe()
                 )
             };
             Some(service.finding(
-                format!("it asks for the address {address}, {problem}"),
+                format!("it requests the address {address}, {problem}"),
                 format!("remove {field}, or choose a free address of {}", ranges.join(", ")),
             ))
         })

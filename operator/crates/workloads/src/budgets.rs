@@ -23,7 +23,7 @@ pub(crate) fn budgets_that_block_drains(inventory: &Inventory) -> Vec<Finding> {
         }
         (usable == 1).then(|| {
             budget.finding(
-                format!("{desired} pods have to be healthy, and the cluster has one node for them, which cannot be drained or upgraded"),
+                format!("{desired} pods have to be healthy, but the cluster has only one node for them, so that node cannot be drained or upgraded"),
                 "set `replicas: 2` in a NodePool of the cluster",
             )
         })

@@ -21,7 +21,7 @@ pub(crate) fn claims_without_driver(inventory: &Inventory) -> Vec<Finding> {
                 Some(class) => class,
                 None => {
                     return Some(claim.finding(
-                        format!("no driver creates its volume: there is no StorageClass {name}"),
+                        format!("its volume cannot be provisioned: StorageClass {name} does not exist"),
                         "create the StorageClass, or remove storageClassName to use the default one",
                     ));
                 }
@@ -30,7 +30,7 @@ pub(crate) fn claims_without_driver(inventory: &Inventory) -> Vec<Finding> {
                 Some(class) => class,
                 None => {
                     return Some(claim.finding(
-                        "no driver creates its volume: the cluster has no default StorageClass",
+                        "its volume cannot be provisioned: the cluster has no default StorageClass",
                         "add `- name: local-path-provisioner` to spec.addons of the DevCluster",
                     ));
                 }
@@ -41,7 +41,7 @@ pub(crate) fn claims_without_driver(inventory: &Inventory) -> Vec<Finding> {
             modes.filter(|mode| **mode == json!("ReadWriteMany") || **mode == json!("ReadOnlyMany"));
         let mode = shared.next().filter(|_| class.value["provisioner"] == LOCAL_PATH)?.as_str()?;
         Some(claim.finding(
-            format!("StorageClass {} has volumes on the disk of one node, which cannot be {mode}", class.name()),
+            format!("StorageClass {} provisions node-local volumes, which do not support {mode}", class.name()),
             "use ReadWriteOnce, or install a driver for shared volumes with `chart:` in spec.addons of the DevCluster",
         ))
     };

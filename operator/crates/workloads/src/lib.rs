@@ -60,7 +60,7 @@ pub fn unenforced_policies(inventory: &Inventory) -> Vec<Finding> {
     policies
         .map(|policy| {
             policy.finding(
-                "the pod network does not enforce it",
+                "the CNI plugin does not enforce it",
                 "add `- name: kube-network-policies` to spec.addons of the DevCluster",
             )
         })

@@ -27,10 +27,10 @@ pub(crate) fn autoscalers_without_metrics(inventory: &Inventory) -> Vec<Finding>
             } else {
                 "install an adapter such as KEDA with `chart:` in spec.addons of the DevCluster"
             };
-            Some(
-                autoscaler
-                    .finding(format!("it never scales, because the cluster has no API {group}"), remedy),
-            )
+            Some(autoscaler.finding(
+                format!("it cannot scale, because the cluster does not serve the API {group}"),
+                remedy,
+            ))
         })
         .collect()
 }

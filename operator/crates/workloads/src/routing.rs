@@ -13,7 +13,7 @@ pub(crate) fn services_without_provider(inventory: &Inventory) -> Vec<Finding> {
         .filter(|service| !has_provider && service.value["spec"]["loadBalancerClass"].is_null())
         .map(|service| {
             service.finding(
-                "it gets no external address, because the cluster has no provider of load balancers",
+                "it cannot get an external IP address, because the cluster has no load balancer implementation",
                 "add `- name: metallb` to spec.addons of the DevCluster",
             )
         })
@@ -34,10 +34,10 @@ pub(crate) fn ingresses_without_controller(inventory: &Inventory) -> Vec<Finding
         let annotated = ingress.annotation("kubernetes.io/ingress.class");
         match ingress.value["spec"]["ingressClassName"].as_str().or(annotated) {
             Some(class) if inventory.all("IngressClass").any(|existing| existing.name() == class) => None,
-            Some(class) => Some(format!("no controller serves it: there is no IngressClass {class}")),
+            Some(class) => Some(format!("no ingress controller serves it: IngressClass {class} does not exist")),
             None if has_default => None,
             None => Some(
-                "no controller serves it: it has no class, and the cluster has no default IngressClass"
+                "no ingress controller serves it: it has no class, and the cluster has no default IngressClass"
                     .to_owned(),
             ),
         }
@@ -56,7 +56,7 @@ pub(crate) fn cilium_policies_without_cilium(inventory: &Inventory) -> Vec<Findi
     policies
         .map(|policy| {
             policy.finding(
-                "nothing enforces it, because Cilium does not run in the cluster",
+                "it is not enforced, because Cilium does not run in the cluster",
                 "create a cluster with `cni: {type: Cilium}`",
             )
         })

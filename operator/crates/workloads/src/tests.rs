@@ -67,12 +67,14 @@ fn fixed_address_has_to_be_free_and_in_a_pool() {
             check(&inventory(&["metallb.io"], &objects)).iter().map(Finding::to_string).collect::<String>()
         };
         let outside = findings(&[pool("10.64.1.206-10.64.1.254")]);
-        for word in ["Service default/web", "10.64.0.210, which is in no", field, "10.64.1.206-10.64.1.254"] {
+        for word in
+            ["Service default/web", "10.64.0.210, which is not in any", field, "10.64.1.206-10.64.1.254"]
+        {
             assert!(outside.contains(word), "{word} is not in: {outside}");
         }
         assert_eq!(findings(&[pool("10.64.0.206-10.64.0.254")]) + &findings(&[pool("10.64.0.210/32")]), "");
         let taken = findings(&[pool("10.64.0.0/24"), ("Service", object("other", &served))]);
-        assert!(taken.contains("which Service default/other has"), "{taken}");
+        assert!(taken.contains("which Service default/other already uses"), "{taken}");
     }
 }
 
@@ -83,7 +85,7 @@ fn ingress_needs_a_class() {
     let classes = [("IngressClass", class)];
     assert_found(&[("Ingress", without)], &["no default IngressClass", "traefik"], (&[], &classes));
     let named = object("web", &json!({"spec": {"ingressClassName": "standard"}}));
-    assert_found(&[("Ingress", named)], &["no IngressClass standard"], (&[], &classes));
+    assert_found(&[("Ingress", named)], &["IngressClass standard does not exist"], (&[], &classes));
 }
 
 #[test]
@@ -102,10 +104,10 @@ fn claim_needs_a_driver() {
         (&[], &local),
     );
     let named = json!({"accessModes": ["ReadWriteOnce"], "storageClassName": "standard"});
-    assert_found(&[claim(&named)], &["no StorageClass standard"], (&[], &local));
+    assert_found(&[claim(&named)], &["StorageClass standard does not exist"], (&[], &local));
     let many = claim(&json!({"accessModes": ["ReadWriteMany"]}));
     let found = check(&inventory(&[], &[many.clone(), local[0].clone()]));
-    assert!(found[0].problem.contains("cannot be ReadWriteMany"), "{found:?}");
+    assert!(found[0].problem.contains("do not support ReadWriteMany"), "{found:?}");
     assert_eq!(check(&inventory(&[], &[many, ("StorageClass", class("nfs.example"))])), []);
     let manual = claim(&json!({"accessModes": ["ReadWriteOnce"], "storageClassName": ""}));
     assert_eq!(check(&inventory(&[], &[manual])), [], "somebody else creates its volume");

@@ -58,7 +58,7 @@ pub(crate) fn volumes_without_node(inventory: &Inventory) -> Vec<Finding> {
         };
         Some(volume.finding(
             format!("{missing}, so no pod that uses the claim {} can start", claim_of(volume.value)),
-            "bring the node back, or delete the claim and the volume, and create the claim again for an empty one",
+            "bring the node back, or delete the claim and the volume, and recreate the claim to get an empty volume",
         ))
     };
     inventory.all("PersistentVolume").filter(|volume| is_bound(volume.value)).filter_map(check).collect()

@@ -48,7 +48,7 @@ pub(super) async fn control_plane_pods(
 }
 
 pub(super) async fn refused_secrets(client: &Client, cluster: &ClusterKey) -> Observed<Vec<RefusedSecret>> {
-    with_timeout(cluster, "try an update of each Secret", secrets::list_refused(client)).await
+    with_timeout(cluster, "update each Secret with a dry run", secrets::list_refused(client)).await
 }
 
 /// Returns the number of requests that the API server has handled since it started.

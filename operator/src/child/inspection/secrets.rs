@@ -75,7 +75,7 @@ mod tests {
                 name => (200, secret(name)),
             })
         });
-        let answer = "the API server answered 422: policy seal denied".to_owned();
+        let answer = "the API server responded with 422: policy seal denied".to_owned();
         let expected = RefusedSecret { namespace: "shop".into(), name: "sealed".into(), answer };
         assert_eq!(list_refused(&client).await.unwrap(), [expected]);
     }

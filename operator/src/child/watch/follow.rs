@@ -101,7 +101,7 @@ fn handle<K: Resource + DeserializeOwned>(
 fn version_of(version: Option<String>) -> Result<String, kube::Error> {
     version
         .filter(|version| !version.is_empty())
-        .ok_or_else(|| kube::Error::Service("the answer has no resource version".into()))
+        .ok_or_else(|| kube::Error::Service("the response has no resource version".into()))
 }
 
 #[cfg(test)]

@@ -195,7 +195,7 @@ fn with_summary(
     ctx: &ControllerContext,
 ) -> ClusterRestoreStatus {
     let (old, generation) = (restore.status.clone().unwrap_or_default(), restore.metadata.generation);
-    let message = format!("the cluster has returned to ClusterSnapshot {}", restore.spec.snapshot_ref.name);
+    let message = format!("the cluster was restored from ClusterSnapshot {}", restore.spec.snapshot_ref.name);
     let phase = match summary {
         ReadySummary::Ready => "Done",
         ReadySummary::Stalled(Reason::RestoreFailed, _) => "Failed",

@@ -89,7 +89,7 @@ pub async fn observe(
             observed.obstacle = Some(Wait::stalled(
                 Reason::ClusterNotFound,
                 format!(
-                    "no DevCluster named {name} exists in this namespace: kubectl seedbed snapshot restore creates a deleted cluster again"
+                    "DevCluster \"{name}\" not found in this namespace: to recreate a deleted cluster, use kubectl seedbed snapshot restore"
                 ),
             ));
         }
@@ -195,7 +195,7 @@ async fn postponed(cluster: &DevCluster, ctx: &ControllerContext) -> Result<Opti
     } else if hibernation::is_resting(hibernation_stage(cluster)) {
         Some(Wait::stalled(
             Reason::Hibernated,
-            format!("the cluster hibernates: run kubectl seedbed cluster wake {}", cluster.name_any()),
+            format!("the cluster is hibernated: run kubectl seedbed cluster wake {}", cluster.name_any()),
         ))
     } else if !is_initialized(cluster, allocations.as_ref()) {
         Some(Wait::new(Reason::NotInitialized, "waiting until the cluster's control plane is initialized"))
@@ -213,9 +213,9 @@ async fn postponed(cluster: &DevCluster, ctx: &ControllerContext) -> Result<Opti
 fn obstacle(source: &Source, cluster: &DevCluster, keys_fit: bool, scope: &Scope) -> Option<Wait> {
     if !keys_fit {
         let message = if source.contents.name == cluster.name_any() {
-            "the snapshot is of an earlier cluster of this name, which had other keys: to bring that one back, set spec.replaceKeys in a new ClusterRestore, as kubectl seedbed snapshot restore does"
+            "the snapshot was taken of an earlier cluster with this name, which had different keys: to restore that cluster, set spec.replaceKeys in a new ClusterRestore, as kubectl seedbed snapshot restore does"
         } else {
-            "the snapshot is of a cluster with other keys: use a snapshot of this cluster, or create a cluster from this one with kubectl seedbed cluster clone"
+            "the snapshot was taken of a cluster with different keys: use a snapshot of this cluster, or create a cluster from this one with kubectl seedbed cluster clone"
         };
         return Some(Wait::stalled(Reason::SnapshotUnusable, message));
     }

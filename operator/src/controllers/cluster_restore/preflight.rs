@@ -89,7 +89,7 @@ impl Preflight<'_> {
             if !hypervisor.has_directory(path).await? {
                 let host = self.host.name_any();
                 return Ok(Err(format!(
-                    "the machines mount the directory {path}, which host {host} does not have: create it, or give it its old name"
+                    "the machines mount the directory {path}, which host {host} does not have: create it, or rename it back"
                 )));
             }
         }

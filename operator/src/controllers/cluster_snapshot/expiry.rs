@@ -33,7 +33,7 @@ pub async fn announce(step: Step, snapshot: &ClusterSnapshot, ctx: &ControllerCo
         Step::Run(Effect::WarnOfExpiry(new)) => {
             let time = new.expires_at.unwrap_or_else(|| ctx.clock.now());
             let note = format!(
-                "the snapshot expires at {time}, and is then deleted: to keep it, raise or remove spec.expireAfter"
+                "the snapshot expires at {time}, and will then be deleted: to keep it, increase or remove spec.expireAfter"
             );
             ctx.events.publish(snapshot, EventType::Warning, "Expiring", "Delete", note).await;
             (new, POLL_INTERVAL)

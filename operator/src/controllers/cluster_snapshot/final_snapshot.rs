@@ -59,8 +59,7 @@ pub async fn until_off(
 pub async fn announce(snapshot: &ClusterSnapshot, cluster: &DevCluster, ctx: &ControllerContext) {
     let name = snapshot.name_any();
     let command = names::restore_command(&metadata::namespace(snapshot), &name);
-    let note = format!(
-        "took the final snapshot {name}; to return to the moment before the deletion, run: {command}"
-    );
+    let note =
+        format!("took the final snapshot {name}; to restore the state before the deletion, run: {command}");
     ctx.events.publish(cluster, EventType::Normal, "FinalSnapshotTaken", "Delete", note).await;
 }

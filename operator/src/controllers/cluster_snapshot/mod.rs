@@ -137,7 +137,7 @@ async fn execute(
         Effect::Expire => {
             // A user may just have raised the limit.
             delete_if_unchanged(client, snapshot).await?;
-            let note = "deleted because of spec.expireAfter";
+            let note = "deleted because spec.expireAfter has elapsed";
             ctx.events.publish(snapshot, EventType::Normal, "Expired", "Delete", note).await;
         }
         Effect::DeleteVolumes(volumes) => {

@@ -44,7 +44,7 @@ pub async fn observe(
         (Some((contents, _)), _) => stored(snapshot, contents, details, ctx).await,
         (None, _) if snapshot::was_taken(snapshot) => State::SecretLost(snapshot_secret::name(snapshot)),
         (None, None) => {
-            let message = "waiting for kubectl seedbed snapshot import; if that has ended, delete the snapshot and import it again";
+            let message = "waiting for kubectl seedbed snapshot import; if that command is no longer running, delete the snapshot and import it again";
             State::Blocked(Wait { requeue: RequeueHint::Soon, ..Wait::new(Reason::TakingSnapshot, message) })
         }
         (None, Some(cluster)) => pending(snapshot, &cluster.name, details, ctx).await?,
@@ -76,7 +76,7 @@ async fn pending(
     } else {
         let found = ctx.caches.cluster(&metadata::namespace(snapshot), name);
         let Some(cluster) = found.filter(|found| found.metadata.deletion_timestamp.is_none()) else {
-            let message = format!("no DevCluster named {name} exists in this namespace");
+            let message = format!("DevCluster \"{name}\" not found in this namespace");
             return Ok(State::Blocked(Wait::stalled(Reason::ClusterNotFound, message)));
         };
         cluster

@@ -63,7 +63,7 @@ fn summary(entry: &JournalEntry, upgrade_state: &UpgradeState, wait: Option<&Wai
         Some(Outcome::Done) => return ReadySummary::Ready,
         Some(Outcome::RolledBack) if upgrade_state.is_restored() => {
             let message =
-                format!("{cause}; the cluster was restored from the snapshot and runs {}", entry.from);
+                format!("{cause}; the cluster was restored from the etcd backup and runs {}", entry.from);
             return ReadySummary::Stalled(Reason::RestoredFromSnapshot, message);
         }
         Some(Outcome::RolledBack)
@@ -118,9 +118,9 @@ fn point_of_no_return(
     if let Some(rollback) = entry.rollback.as_ref().filter(|_| upgrade_state.is_restored()) {
         let since = since(rollback.writes_lost_since.clone());
         let message = if upgrade_state.is_committed() {
-            format!("restoring the snapshot: writes{since} are lost")
+            format!("restoring the etcd backup: writes{since} are lost")
         } else {
-            format!("the snapshot was restored: writes{since} are lost")
+            format!("the etcd backup was restored: writes{since} are lost")
         };
         return ConditionUpdate::new(
             type_,
@@ -134,11 +134,11 @@ fn point_of_no_return(
         let loss = if !restores || upgrade_state.outcome().is_some() {
             String::new()
         } else if !upgrade_state.has_single_control_plane() {
-            "; spec.onFailureAfterCommit has no effect, because the snapshot of one control plane cannot replace the data of several".to_owned()
+            "; spec.onFailureAfterCommit has no effect, because an etcd backup cannot be restored in a cluster with several control plane nodes".to_owned()
         } else {
             let since = since(upgrade_state.snapshot_since());
             format!(
-                "; if the upgrade fails, the snapshot is restored, and writes{since} are lost, because spec.onFailureAfterCommit is RestoreSnapshot"
+                "; if the upgrade fails, the etcd backup is restored, and writes{since} are lost, because spec.onFailureAfterCommit is RestoreSnapshot"
             )
         };
         let message = if entry.from == entry.to {

@@ -23,8 +23,8 @@ pub fn parse(text: &str) -> Result<GuestInfo, String> {
     };
     let value = |key: &str| values(key).first().copied();
     let number = |key: &str| {
-        let found = value(key).ok_or(format!("found no line {key:?}"))?;
-        found.parse::<u64>().map_err(|_| format!("{key}: found {found:?}, expected a number"))
+        let found = value(key).ok_or(format!("line {key:?} is missing"))?;
+        found.parse::<u64>().map_err(|_| format!("{key}: {found:?} is not a number"))
     };
     let control_plane = if value("etcd data").is_some() {
         Some(ControlPlaneInfo {
@@ -60,7 +60,7 @@ fn manifest(line: &str) -> Result<(String, Vec<String>), String> {
         fields
             .next()
             .and_then(|text| STANDARD.decode(text).ok())
-            .ok_or(format!("found no two manifests of {name}"))
+            .ok_or(format!("the current or the expected manifest of {name} is missing"))
     };
     Ok((name.to_owned(), seedbed_kubeadm::upgrade::manifest_edits(&next()?, &next()?)))
 }
@@ -74,7 +74,7 @@ fn filesystems(lines: &[&str]) -> Result<Vec<Filesystem>, String> {
     let mut filesystems = BTreeMap::new();
     let mut uses = BTreeSet::new();
     for line in lines {
-        let invalid = || format!("found {line:?}, expected a file system");
+        let invalid = || format!("invalid line for a file system: {line:?}");
         let mut fields = line.splitn(4, ' ');
         let mut next = || fields.next().ok_or_else(invalid);
         let disk_use = match next()? {
@@ -96,7 +96,7 @@ fn filesystems(lines: &[&str]) -> Result<Vec<Filesystem>, String> {
         filesystem.uses.insert(disk_use);
     }
     if uses.len() < 3 {
-        return Err(format!("found only the file systems for {uses:?}, expected all of them"));
+        return Err(format!("only the file systems for {uses:?} are listed"));
     }
     Ok(filesystems.into_values().collect())
 }
@@ -104,7 +104,7 @@ fn filesystems(lines: &[&str]) -> Result<Vec<Filesystem>, String> {
 /// Parses a line `FILE PEM`, with the PEM as base64. If a file has several certificates, the first to expire
 /// counts.
 fn certificate(line: &str) -> Result<Certificate, String> {
-    let (file, encoded) = line.split_once(' ').ok_or(format!("found {line:?}, expected a certificate"))?;
+    let (file, encoded) = line.split_once(' ').ok_or(format!("invalid line for a certificate: {line:?}"))?;
     let invalid = |why: String| format!("cannot parse certificate {file}: {why}");
     let pem = STANDARD.decode(encoded.trim()).map_err(|error| invalid(error.to_string()))?;
     let mut first: Option<Certificate> = None;
@@ -117,7 +117,7 @@ fn certificate(line: &str) -> Result<Certificate, String> {
             first = Some(Certificate { file: file.to_owned(), is_ca: certificate.is_ca(), not_after });
         }
     }
-    first.ok_or_else(|| invalid("found no PEM block".to_owned()))
+    first.ok_or_else(|| invalid("it contains no PEM block".to_owned()))
 }
 
 /// The response of etcd's `/health`: <https://etcd.io/docs/v3.6/op-guide/monitoring/#health-check>.
@@ -132,9 +132,9 @@ fn health(text: &str) -> Observed<Result<(), String>> {
     match serde_json::from_str::<Health>(text) {
         Ok(response) if response.health == "true" => Observed::Known(Ok(())),
         Ok(response) => Observed::Known(Err(response.reason)),
-        Err(_) => Observed::unknown(format!(
-            "cannot parse the response of {ETCD}/health in the guest: found {text:?}"
-        )),
+        Err(_) => {
+            Observed::unknown(format!("cannot parse the response of {ETCD}/health in the guest: {text:?}"))
+        }
     }
 }
 
@@ -151,7 +151,7 @@ fn metric(lines: &[&str], name: &str) -> Observed<u64> {
             reason = "a number of bytes, far below 2^53"
         )]
         Ok(bytes) if bytes.is_finite() && bytes >= 0.0 => Observed::Known(bytes as u64),
-        _ => Observed::unknown(format!("cannot parse metric {name}: found {value:?}")),
+        _ => Observed::unknown(format!("cannot parse metric {name}: invalid value {value:?}")),
     }
 }
 
@@ -256,10 +256,10 @@ mod tests {
     #[test]
     fn error_names_missing_or_invalid_line() {
         for (text, part) in [
-            ("", "no line \"memory\""),
-            ("memory x\n", "expected a number"),
+            ("", "line \"memory\" is missing"),
+            ("memory x\n", "is not a number"),
             ("memory 1\ndisk images 9 8 /\n", "only the file systems for {Images}"),
-            ("memory 1\ndisk images 9 /\n", "expected a file system"),
+            ("memory 1\ndisk images 9 /\n", "invalid line for a file system"),
             ("memory 1\netcd data 5\ncertificate /a.crt YQ==\n", "cannot parse certificate /a.crt"),
         ] {
             let why = parse(text).unwrap_err();

@@ -265,7 +265,9 @@ enum PlanOutcome {
 impl PlanOutcome {
     fn summary(&self) -> ReadySummary {
         match self {
-            Self::Start => ReadySummary::Progressing(Reason::Upgrading, "the preflight passed".to_owned()),
+            Self::Start => {
+                ReadySummary::Progressing(Reason::Upgrading, "the preflight checks passed".to_owned())
+            }
             Self::UpToDate(_) => ReadySummary::Ready,
             Self::Blocked(summary) => summary.clone(),
         }
@@ -291,7 +293,7 @@ fn decide(upgrade: &ClusterUpgrade, preflight: &PreflightOutcome, holder: Option
     match holder {
         None => PlanOutcome::Start,
         Some(other) => {
-            let message = format!("waiting for {other} of the same cluster");
+            let message = format!("waiting for {other}, which is running on the same cluster");
             PlanOutcome::Blocked(ReadySummary::Progressing(Reason::Queued, message))
         }
     }
@@ -440,7 +442,7 @@ mod tests {
             ("stalled", started(&running, Some(&stalled)), Kstatus::Failed),
             ("rolling back", started(&rolling_back, None), Kstatus::InProgress),
             ("rolled back", rolled_back("StepFailed"), Kstatus::Failed),
-            ("restored from the snapshot", rolled_back("FailedAfterCommit"), Kstatus::Failed),
+            ("restored from the etcd backup", rolled_back("FailedAfterCommit"), Kstatus::Failed),
             ("cancelled", rolled_back("Cancelled"), Kstatus::Current),
             ("done", started(&entry(["Succeeded"; 3], None), None), Kstatus::Current),
         ]);

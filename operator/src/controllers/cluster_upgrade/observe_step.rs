@@ -110,7 +110,7 @@ fn cancel(scope: &UpgradeScope, ctx: &ControllerContext) -> Option<String> {
     // `Commit` would fail on that machine, and then it is too late to roll back.
     if let Some(name) = scope.unplanned_control_plane(ctx) {
         return Some(format!(
-            "control plane {name} was added after the preflight, and only a new upgrade can include it"
+            "control plane node {name} was added after the preflight checks, and only a new upgrade can include it"
         ));
     }
     // An upgrade that a user created is independent of the cluster's spec.

@@ -73,7 +73,7 @@ pub async fn run(
     let (name, version) = (&upgrade.spec.cluster_ref.name, &upgrade.spec.version);
     let not_applicable = |summary| Ok(Some(PreflightOutcome::NotApplicable(summary)));
     let Some(cluster) = ctx.caches.cluster(&metadata::namespace(upgrade), name) else {
-        let message = format!("no DevCluster named {name} exists in this namespace");
+        let message = format!("DevCluster \"{name}\" not found in this namespace");
         return not_applicable(ReadySummary::Stalled(Reason::ClusterNotFound, message));
     };
     if cluster.metadata.deletion_timestamp.is_some() {
@@ -86,7 +86,9 @@ pub async fn run(
         return not_applicable(ReadySummary::Progressing(Reason::NotInitialized, message.to_owned()));
     }
     let Some(to) = Version::parse(version) else {
-        let message = format!("spec.version: found {version:?}, expected for example v1.35.4");
+        let message = format!(
+            "spec.version: invalid Kubernetes version {version:?}: expected a version such as v1.35.4"
+        );
         return not_applicable(ReadySummary::Stalled(Reason::InvalidSpec, message));
     };
     let planned = match settings::plan(upgrade, &cluster, stored.as_ref().map(|s| &s.allocations), ctx).await
@@ -290,7 +292,7 @@ async fn observe(
             Observed::Known(text) => match Version::parse(&text) {
                 Some(version) => Observed::Known(version),
                 None => Observed::unknown(format!(
-                    "cannot parse the API server's version: found {text:?}, expected for example v1.35.4"
+                    "the API server reports an invalid version {text:?}: expected a version such as v1.35.4"
                 )),
             },
             Observed::Unknown(why) => Observed::Unknown(why),
@@ -469,7 +471,7 @@ fn cluster_operation(upgradable: &Upgradable<'_>) -> Option<Operation> {
     let (desired, found) = (upgradable.cluster.spec.control_plane.replicas, upgradable.control_planes.len());
     (usize::try_from(desired) != Ok(found)).then(|| Operation {
         object: format!("DevCluster {}", upgradable.cluster.name_any()),
-        what: format!("{found} control planes exist, spec.controlPlane.replicas is {desired}"),
+        what: format!("{found} control plane machines exist, but spec.controlPlane.replicas is {desired}"),
     })
 }
 
@@ -484,7 +486,7 @@ fn pool_operation(pool: &NodePool, machines: usize) -> Option<String> {
     }
     let desired = pool.spec.replicas;
     if usize::try_from(desired) != Ok(machines) {
-        return Some(format!("{machines} machines exist, spec.replicas is {desired}"));
+        return Some(format!("{machines} machines exist, but spec.replicas is {desired}"));
     }
     let changing = [Reason::RollingOut, Reason::Scaling].map(Reason::as_str);
     let reconciling = pool.condition(condition::RECONCILING)?;
@@ -542,7 +544,7 @@ mod tests {
     fn pool_with_another_number_of_machines_is_scaling() {
         assert_eq!(pool_operation(&idle_pool(), 3), None);
         for (machines, message) in
-            [(2, "2 machines exist, spec.replicas is 3"), (4, "4 machines exist, spec.replicas is 3")]
+            [(2, "2 machines exist, but spec.replicas is 3"), (4, "4 machines exist, but spec.replicas is 3")]
         {
             assert_eq!(pool_operation(&idle_pool(), machines).as_deref(), Some(message));
         }

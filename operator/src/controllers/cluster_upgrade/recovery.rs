@@ -96,7 +96,8 @@ async fn observe(child: &dyn ChildCluster) -> Result<ClusterVersions, String> {
         Observed::Known(nodes) => nodes.iter().map(|node| preflight::node(node).kubelet).collect::<Vec<_>>(),
     };
     let version = |text: &str| {
-        Version::parse(text).ok_or_else(|| format!("found version {text:?}, expected for example v1.35.4"))
+        Version::parse(text)
+            .ok_or_else(|| format!("invalid version {text:?}: expected a version such as v1.35.4"))
     };
     Ok(ClusterVersions {
         api_server: version(&serving.version)?,

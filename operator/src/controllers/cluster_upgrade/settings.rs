@@ -104,7 +104,7 @@ fn edited(upgrade: &ClusterUpgrade, cluster: &DevCluster) -> Result<DevCluster, 
     let mut spec = json!(cluster.spec);
     json_patch::merge(&mut spec, &json!(upgrade.spec.edit));
     let spec = serde_json::from_value(spec)
-        .map_err(|error| invalid(format!("spec.edit gives no spec of a DevCluster: {error}")))?;
+        .map_err(|error| invalid(format!("spec.edit does not result in a valid DevCluster spec: {error}")))?;
     Ok(DevCluster { spec, ..cluster.clone() })
 }
 

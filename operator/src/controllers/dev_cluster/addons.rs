@@ -70,7 +70,7 @@ fn requirements(scope: &ClusterScope) -> Result<(bool, Version), String> {
     }
     match &scope.view.api_version {
         Observed::Known(text) => Version::parse(text).map(|version| (node_ready, version)).ok_or_else(|| {
-            format!("cannot parse the API server's version: found {text:?}, expected for example v1.35.4")
+            format!("the API server reports an invalid version {text:?}: expected a version such as v1.35.4")
         }),
         Observed::Unknown(why) => Err(why.to_string()),
     }

@@ -41,8 +41,10 @@ pub fn invalid_alias(spec: &DevClusterSpec) -> Option<String> {
         spec.control_plane_endpoint.as_deref().into_iter().chain([HOST_NAME]).collect();
     spec.host_aliases.iter().flat_map(|alias| &alias.hostnames).find_map(|name| {
         let problem = match name.rsplit('.').next() {
-            Some("local" | "localhost") => "nodes ask no DNS server for this domain: use one such as .test",
-            _ if !taken.insert(name) => "it has an address already: remove it",
+            Some("local" | "localhost") => {
+                "nodes do not use DNS to resolve this domain: use a domain such as .test"
+            }
+            _ if !taken.insert(name) => "that name already has an address: remove it",
             _ => return None,
         };
         Some(format!("spec.hostAliases has {name}, but {problem}"))

@@ -58,7 +58,7 @@ async fn execute(
         Effect::WarnOfExpiry(new) => {
             let time = new.expires_at.unwrap_or_else(|| ctx.clock.now());
             let note = format!(
-                "the cluster expires at {time}, and is then deleted: to keep it, raise or remove spec.expireAfter"
+                "the cluster expires at {time}, and will then be deleted: to keep it, increase or remove spec.expireAfter"
             );
             ctx.events.publish(cluster, EventType::Warning, "Expiring", "Delete", note).await;
             new
@@ -67,7 +67,7 @@ async fn execute(
             tracing::info!("deleting the cluster, which has expired");
             // A user may just have raised the limit.
             delete_if_unchanged(&ctx.client, cluster).await?;
-            let note = "deleted because of spec.expireAfter";
+            let note = "deleted because spec.expireAfter has elapsed";
             ctx.events.publish(cluster, EventType::Normal, "Expired", "Delete", note).await;
             return Ok(());
         }

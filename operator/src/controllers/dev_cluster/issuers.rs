@@ -48,7 +48,7 @@ fn report<'a>(issuers: impl Iterator<Item = (&'a str, Option<String>)>) -> Condi
         } else {
             "start the issuer, or correct its issuerURL in spec.apiServer.oidc"
         };
-        format!("the API server cannot get the keys of {}: {cause}; {remedy}", message::list(urls))
+        format!("the API server cannot fetch the signing keys of {}: {cause}; {remedy}", message::list(urls))
     });
     ConditionUpdate::new(
         condition::OIDC_READY,

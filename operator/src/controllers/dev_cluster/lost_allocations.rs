@@ -155,7 +155,7 @@ fn with_reserved_addresses(
     match machines.iter().find(|machine| machine::lacks_allocation(machine, &all)) {
         None => Ok(all),
         Some(machine) => Err(format!(
-            "{config_map} lacks the address of machine {}, and the cluster's network on the host does not reserve it either; restore the ConfigMap from a backup, or delete the machine if it is a worker",
+            "{config_map} does not contain the address of machine {}, and the cluster's network on the host does not reserve it either; restore the ConfigMap from a backup, or delete the machine if it is a worker",
             metadata::name(machine)
         )),
     }

@@ -227,7 +227,7 @@ async fn reconcile_delete(
     let decision = cluster::decide_deletion(&observed);
     let is_last = decision == Decision::Run(cluster::Effect::RemoveFinalizer);
     if is_last && cluster.spec.deletion_policy == DeletionPolicy::Retain {
-        let note = "retained machines, volumes, network and Secrets; Seedbed no longer manages them";
+        let note = "retained the machines, volumes, network and Secrets; Seedbed no longer manages them";
         ctx.events.publish(cluster, EventType::Normal, "Retained", "Delete", note).await;
     }
     let execute = |effect| execute::execute(effect, &None, scope, ctx);

@@ -38,7 +38,7 @@ pub fn state(
             }
             Some(owner) if owner.cluster_uid == uid => NetworkState::Missing,
             Some(owner) => NetworkState::Foreign(format!(
-                "its metadata names cluster {}/{} with UID {}, expected {uid}",
+                "its metadata names cluster {}/{} with UID {} instead of {uid}",
                 owner.namespace, owner.cluster, owner.cluster_uid
             )),
             None => NetworkState::Foreign("it has no Seedbed metadata".to_owned()),
@@ -148,7 +148,7 @@ pub async fn allocate(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(
             ReconcileError::step(
                 StepKind::Render,
                 format!(
-                    "nodeAddressRange of HypervisorHost {}: found {:?}, expected an IPv4 CIDR",
+                    "nodeAddressRange of HypervisorHost {}: invalid value {:?}: must be an IPv4 CIDR",
                     host.name_any(),
                     host.spec.node_address_range
                 ),

@@ -36,7 +36,7 @@ pub async fn announce(cluster: &DevCluster, found: &ClusterSnapshot, ctx: &Contr
     let name = found.name_any();
     let command = names::restore_command(&metadata::namespace(found), &name);
     let note = format!(
-        "this cluster is new, and the final snapshot {name} has the data of a deleted cluster of the same name; to bring that one back, run: {command}"
+        "this cluster is new; the final snapshot {name} contains the data of a deleted cluster with the same name; to restore that cluster, run: {command}"
     );
     ctx.events.publish(cluster, EventType::Warning, "FinalSnapshotExists", "Create", note).await;
 }

@@ -61,20 +61,20 @@ pub fn problem(scope: &ClusterScope, config: &ClusterConfig, contents: &FileCont
         applied.and_then(|applied| config.with(applied).documents().ok()?.fixed_difference(&documents))
     {
         return Some(format!(
-            "spec.kubeadm.patches: {field} of ClusterConfiguration cannot be changed, because it takes effect when kubeadm creates the cluster: set it back"
+            "spec.kubeadm.patches: {field} of ClusterConfiguration cannot be changed, because it takes effect when kubeadm creates the cluster: revert the change"
         ));
     }
     if applied.is_some() && config.certificate_validity().is_some_and(|validity| validity < MIN_VALIDITY) {
         let found = documents.certificate_validity();
         return Some(format!(
-            "spec.kubeadm.patches: certificateValidityPeriod: found {found}, expected at least 5m for a renewal"
+            "spec.kubeadm.patches: certificateValidityPeriod is {found}, but must be at least 5m so that the certificates can be renewed"
         ));
     }
     let file = spec
         .files_of(None)
         .find(|file| documents.refuses_probes(&file.path, content(file, contents).unwrap_or_default()))?;
     Some(format!(
-        "the file {} refuses the kubelet's anonymous probes, so the API server would restart forever: write anonymous: {{enabled: true, conditions: [{{path: /livez}}, {{path: /readyz}}]}} (KEP-4633)",
+        "the file {} rejects the kubelet's anonymous probes, so the API server would restart forever: set anonymous: {{enabled: true, conditions: [{{path: /livez}}, {{path: /readyz}}]}} (KEP-4633)",
         file.path
     ))
 }

@@ -45,7 +45,7 @@ pub fn observe(
             Some(version) if version > desired => Observed::Known(version),
             Some(version) => Observed::Known(unfinished_upgrade(version, &scope.machines).unwrap_or(version)),
             None => Observed::unknown(format!(
-                "cannot parse the API server's version: found {text:?}, expected for example v1.35.4"
+                "the API server reports an invalid version {text:?}: expected a version such as v1.35.4"
             )),
         },
     };

@@ -37,7 +37,7 @@ pub async fn validate(
         let name = scope.cluster.host().unwrap_or_default();
         let message = match scope.cluster.assigned_host() {
             None => format!(
-                "spec.hostRef: no HypervisorHost named {name} exists: create it, or reference an existing one"
+                "spec.hostRef: HypervisorHost \"{name}\" not found: create it, or reference an existing one"
             ),
             Some(_) => {
                 format!(
@@ -70,7 +70,7 @@ pub async fn validate(
     }
     if host.spec.simulated.is_some() && spec.control_plane.replicas > 1 {
         let message = format!(
-            "spec.controlPlane.replicas: found {}, expected 1 on simulated host {}, which has no etcd",
+            "spec.controlPlane.replicas is {}, but must be 1 on simulated host {}, which has no etcd",
             spec.control_plane.replicas,
             host.name_any()
         );
@@ -141,7 +141,7 @@ fn other_host_in_spec(spec: &DevClusterSpec, host: &HypervisorHost) -> Option<St
         _ => return None,
     };
     Some(format!(
-        "{found}, but the cluster is on host {name} and does not move: change the field back, or delete the cluster and create it again"
+        "{found}, but the cluster is on host {name} and cannot move: revert the field, or delete the cluster and create it again"
     ))
 }
 
@@ -171,7 +171,7 @@ async fn refusal(
         None => "reference another host, or remove spec.hostRef so that the operator chooses one",
         Some(_) => "delete the cluster and create it again",
     };
-    Ok(Some(format!("HypervisorHost {name} does not take this cluster, because {cause}: {remedy}")))
+    Ok(Some(format!("HypervisorHost {name} does not accept this cluster, because {cause}: {remedy}")))
 }
 
 /// Returns the problem if `spec.controlPlaneEndpoint` belongs to another cluster. Of two clusters, the older one keeps it.
@@ -182,7 +182,7 @@ fn endpoint_conflict(cluster: &DevCluster, caches: &ObjectCaches) -> Option<Stri
     let own = [names::dns_zone(&namespace, &name), names::ingress_domain(&namespace, &name)];
     if (is_in("seedbed") || is_in(names::INGRESS_ZONE)) && !own.iter().any(|zone| is_in(zone)) {
         return Some(format!(
-            "spec.controlPlaneEndpoint: {endpoint} is among the names of other clusters: create the cluster with another one, such as api.{}",
+            "spec.controlPlaneEndpoint: {endpoint} is in a DNS domain that is reserved for other clusters: create the cluster with another endpoint, such as api.{}",
             own[1]
         ));
     }
@@ -210,7 +210,7 @@ fn validate_release(spec: &DevClusterSpec, caches: &ObjectCaches) -> Option<(Rea
     if let Some(LocalReference { name }) = &spec.release_ref {
         let Some(release) = caches.release(name) else {
             let message = format!(
-                "spec.releaseRef: no KubernetesRelease named {name} exists: create it, reference an existing one, or remove the field to use any release of {version}"
+                "spec.releaseRef: KubernetesRelease \"{name}\" not found: create it, reference an existing one, or remove the field to use any release of {version}"
             );
             return Some((Reason::ReleaseNotFound, message));
         };
@@ -226,7 +226,7 @@ fn validate_release(spec: &DevClusterSpec, caches: &ObjectCaches) -> Option<(Rea
     }
     let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
     let message = format!(
-        "spec.version: no KubernetesRelease has version {version}, found: {known}; create it, or choose one of these"
+        "spec.version: no KubernetesRelease has version {version} (available: {known}): create it, or choose an available version"
     );
     Some((Reason::ReleaseNotFound, message))
 }
@@ -265,7 +265,7 @@ async fn validate_cidrs(
     if let Some(requested) = requested.filter(|cidr| cidr.network().is_loopback() != is_simulated) {
         let expected = if is_simulated { "within" } else { "outside of" };
         let message = format!(
-            "spec.network.nodeCIDR: found {requested}, expected a range {expected} 127.0.0.0/8 for the machines of host {}: choose another CIDR, or omit nodeCIDR to get a free one",
+            "spec.network.nodeCIDR {requested} must be {expected} 127.0.0.0/8 for the machines of host {}: choose another CIDR, or omit nodeCIDR to get a free one",
             host.name_any()
         );
         return Ok(Some((Reason::InvalidSpec, message)));

@@ -38,7 +38,7 @@ pub async fn observe(
         // Without others, the machine has no data that a cluster needs: `replacement` keeps one that has.
         return Observed::Known(match joins.filter(|_| scope.joins()) {
             Some(other) => Membership::Needed(format!(
-                "only this machine has the cluster's data until {} has joined; to delete the data, too, delete the DevCluster",
+                "only this machine has the cluster's data until {} has joined; to delete the data too, delete the DevCluster",
                 metadata::name(other)
             )),
             None => Membership::None,
@@ -69,13 +69,14 @@ pub fn replacement(scope: &MachineScope, ctx: &ControllerContext) -> Option<Stri
         return None;
     }
     Some(match (Outage::of(&own.spec), others.first()) {
-        (Some(outage), _) => format!("none can join while this one is {}", outage.message),
-        _ if scope.rest().is_some() => "none can join until the cluster wakes".to_owned(),
+        (Some(outage), _) => format!("no replacement can join while this machine is {}", outage.message),
+        _ if scope.rest().is_some() => "no replacement can join until the cluster wakes".to_owned(),
         (None, Some(new)) => {
-            let progress = new.condition(condition::READY).map_or("it is new", |ready| &ready.message);
+            let progress =
+                new.condition(condition::READY).map_or("it is being created", |ready| &ready.message);
             format!("{}: {progress}", metadata::name(new))
         }
-        (None, None) => "it does not exist yet".to_owned(),
+        (None, None) => "the replacement does not exist yet".to_owned(),
     })
 }
 

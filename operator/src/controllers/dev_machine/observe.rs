@@ -165,7 +165,7 @@ fn foreign_owner(domain: &DomainInfo, owner: &Owner) -> Option<String> {
             None
         }
         Some(found) => Some(format!(
-            "its metadata names machine UID {} of cluster {}/{}, expected {}",
+            "its metadata names machine UID {} of cluster {}/{} instead of {}",
             found.machine_uid.as_deref().unwrap_or("none"),
             found.namespace,
             found.cluster,
@@ -439,7 +439,7 @@ fn job_overdue(status: &seedbed_crds::DevMachineStatus, now: Timestamp) -> Optio
     let attempt = status.bootstrap.as_ref().filter(|b| b.phase == BootstrapPhase::Started)?;
     (now.duration_since(attempt.started_at.0) >= JOB_TIMEOUT).then(|| {
         format!(
-            "the kubeadm job has been running since {}, expected at most {} min: /var/lib/seedbed/jobs/{}/log in the guest shows where it hangs; correct preKubeadmCommands or postKubeadmCommands, or delete the DevMachine to start again",
+            "the kubeadm job has been running since {}, longer than the expected {} min: /var/lib/seedbed/jobs/{}/log in the guest shows where it hangs; correct preKubeadmCommands or postKubeadmCommands, or delete the DevMachine to start again",
             attempt.started_at.0,
             JOB_TIMEOUT.as_mins(),
             attempt.token

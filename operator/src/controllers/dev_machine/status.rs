@@ -178,7 +178,7 @@ fn stage(effect: Effect) -> (Reason, &'static str) {
             (Reason::NodeNotReady, effect.describe())
         }
         Effect::CordonForResize | Effect::Evict => {
-            (Reason::Resizing, "draining the node to restart it with another size")
+            (Reason::Resizing, "draining the node to restart it with a new size")
         }
         Effect::ResizeDomain | Effect::UncordonAfterResize => (Reason::Resizing, effect.describe()),
         Effect::StartDomain => (Reason::Provisioning, "starting the machine"),
@@ -321,7 +321,7 @@ fn bootstrapped(
             type_,
             Status::Unknown,
             Reason::OperatorOutdated,
-            format!("only a later version of the operator knows the phase {phase}"),
+            format!("only a newer version of the operator knows the phase {phase}"),
         ),
     }
 }

@@ -58,7 +58,7 @@ async fn probe(nodes: &[Ipv4Addr], port: u16) -> Probe {
         match timeout(PROBE_TIMEOUT, TcpStream::connect((node, port))).await {
             Ok(Ok(_)) => Probe::Connected,
             Ok(Err(error)) => Probe::Failed { node, error: error.kind().to_string() },
-            Err(_) => Probe::Failed { node, error: "no answer".to_owned() },
+            Err(_) => Probe::Failed { node, error: "no response".to_owned() },
         }
     };
     let probes = join_all(nodes.iter().map(connect)).await.into_iter();
@@ -81,28 +81,28 @@ fn describe(host: &HypervisorHost, gateway: &str, probe: Probe) -> ConditionUpda
     let routed = "spec.libvirt.routed.interface";
     let (status, reason, message) = match probe {
         Probe::Connected => {
-            (Status::True, Reason::NodesReachable, "the operator connects to the nodes".to_owned())
+            (Status::True, Reason::NodesReachable, "the operator can connect to the nodes".to_owned())
         }
         Probe::NoNodes => {
             let needs = if is_routed { route } else { format!("{routed}, and {route}") };
             (
                 Status::Unknown,
                 Reason::NoNodes,
-                format!("no node runs; to reach nodes, the operator needs {needs}"),
+                format!("no node is running yet; to reach nodes, the operator needs {needs}"),
             )
         }
         Probe::Failed { node, error } if is_routed => (
             Status::False,
             Reason::RouteMissing,
             format!(
-                "cannot connect to the node {node}: {error}; run {route}. A cluster that is older than spec.libvirt.routed keeps NAT, and has to be created again"
+                "cannot connect to the node {node}: {error}; run {route}. Clusters that were created before spec.libvirt.routed was set still use NAT, and must be recreated"
             ),
         ),
         Probe::Failed { node, error } => (
             Status::False,
             Reason::NetworksNotRouted,
             format!(
-                "cannot connect to the node {node}: {error}; NAT admits no connections from other computers: set {routed}, run {route}, and create the clusters again"
+                "cannot connect to the node {node}: {error}; NAT blocks connections from other computers: set {routed}, run {route}, and create the clusters again"
             ),
         ),
     };

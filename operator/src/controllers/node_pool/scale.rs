@@ -145,7 +145,7 @@ impl Reconciler {
 fn usable_cluster<'a>(scope: &'a PoolScope, ctx: &ControllerContext) -> Result<&'a DevCluster, ReadySummary> {
     let pool = &scope.pool;
     let Some(cluster) = &scope.cluster else {
-        let message = format!("no DevCluster named {} exists in this namespace", pool.spec.cluster_ref.name);
+        let message = format!("DevCluster \"{}\" not found in this namespace", pool.spec.cluster_ref.name);
         return Err(ReadySummary::Stalled(Reason::ClusterNotFound, message));
     };
     if cluster.metadata.deletion_timestamp.is_some() {
@@ -161,15 +161,15 @@ fn usable_cluster<'a>(scope: &'a PoolScope, ctx: &ControllerContext) -> Result<&
         ));
     }
     if hibernation::is_resting(hibernation_stage(cluster)) {
-        return Err(ReadySummary::Degraded(Reason::Hibernated, "the DevCluster hibernates".to_owned()));
+        return Err(ReadySummary::Degraded(Reason::Hibernated, "the DevCluster is hibernated".to_owned()));
     }
     if let Some(restore) = ctx.caches.active_restore(cluster) {
-        let message = format!("ClusterRestore {} replaces the machines", restore.name_any());
+        let message = format!("ClusterRestore {} is replacing the machines", restore.name_any());
         return Err(ReadySummary::Progressing(Reason::Restoring, message));
     }
     if metadata::name(pool) == names::control_plane_prefix(&metadata::name(cluster)) {
         let message = format!(
-            "a NodePool cannot be named {}, because its machines would have the names of the cluster's control planes: create it with another name",
+            "a NodePool cannot be named {}, because its machines would have the same names as the cluster's control plane machines: create it with another name",
             metadata::name(pool)
         );
         return Err(ReadySummary::Stalled(Reason::NameConflict, message));

@@ -43,7 +43,7 @@ pub async fn reconcile(
         if let Some(pool) = pool.filter(|pool| !source.contents.pools.contains_key(*pool)) {
             let known = source.contents.pools.keys().cloned().collect::<Vec<_>>().join(", ");
             let message = format!(
-                "spec.source.pool: found {pool}, expected a pool of ClusterSnapshot {snapshot}: {known}"
+                "spec.source.pool: pool \"{pool}\" not found in ClusterSnapshot {snapshot}, which has: {known}"
             );
             return Ok(Some(ReadySummary::Stalled(Reason::InvalidSpec, message)));
         }
@@ -60,10 +60,10 @@ pub async fn reconcile(
             )
             .await?;
         }
-        return waits("the workers of the snapshot start");
+        return waits("the workers of the snapshot are starting");
     }
     if scope.machines.iter().any(|found| machine::is_resuming(found) && machine::can_still_join(found)) {
-        return waits("the workers of the snapshot start");
+        return waits("the workers of the snapshot are starting");
     }
     if initialized { Ok(None) } else { waits("waiting for the control plane of the clone") }
 }

@@ -107,7 +107,7 @@ fn summarize(
         return ReadySummary::Progressing(Reason::RollingOut, workers.with_cause(message));
     }
     if total != desired || plan.has_changes() {
-        let message = format!("{total} machines exist, spec.replicas is {desired}");
+        let message = format!("{total} machines exist, but spec.replicas is {desired}");
         return ReadySummary::Progressing(Reason::Scaling, workers.with_cause(message));
     }
     if let Some(reason) = workers.outage(desired) {

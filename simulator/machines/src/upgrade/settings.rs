@@ -15,7 +15,9 @@ impl SimulatedMachines {
                 Some(text) if text.contains(UNKNOWN_PLUGIN) => {
                     machines.fail_job(
                         run,
-                        &format!("rejected: kube-apiserver keeps ending: plugin {UNKNOWN_PLUGIN} is unknown"),
+                        &format!(
+                            "rejected: kube-apiserver is crash-looping: plugin {UNKNOWN_PLUGIN} is unknown"
+                        ),
                     );
                 }
                 Some(text)

@@ -65,7 +65,7 @@ async fn no_file_gets_the_keys_of_a_snapshot() {
         env.create(other).unwrap();
     }
     until_reason(&env, "DevCluster", "public", "AsExpected").await;
-    assert!(condition(&env, "DevCluster", "private", "Ready").2.contains("are not given out"));
+    assert!(condition(&env, "DevCluster", "private", "Ready").2.contains("cannot be copied to nodes"));
     assert!(env.get("DevMachine", "private-cp-0").is_none());
 }
 

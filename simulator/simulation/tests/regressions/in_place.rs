@@ -51,7 +51,7 @@ async fn worker_keeps_running_if_its_new_size_does_not_fit() {
     ready_with(&env, 1).await;
     let (before, boots) = (uids(&env), env.boot_count());
     env.patch_spec("NodePool", POOL, &json!({"machine": {"memory": "1Ti"}})).unwrap();
-    until_explained(&env, "NodePool", POOL, "it never fits").await;
+    until_explained(&env, "NodePool", POOL, "it can never fit").await;
     assert_eq!(schedulable_workers(&env), 1);
     env.patch_spec("NodePool", POOL, &json!({"machine": {"memory": "2Gi"}})).unwrap();
     until(&env, "Ready", async |env| is_ready(env, "NodePool", POOL)).await;

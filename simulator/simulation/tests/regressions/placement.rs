@@ -62,7 +62,7 @@ async fn clusters_that_arrive_together_fill_the_hosts_and_the_last_one_waits() {
     .await;
     let last = with_reason("NoHostAvailable").pop().unwrap();
     let message = condition(&env, "DevCluster", &last, "HostSelected").2;
-    assert!(message.ends_with("too little memory left: a (0Mi), b (0Mi)"), "{message}");
+    assert!(message.ends_with("insufficient memory: a (0Mi), b (0Mi)"), "{message}");
 
     let deleted = with_reason("AsExpected").pop().unwrap();
     let freed = host_of(&env, &deleted);
@@ -88,7 +88,7 @@ async fn pool_that_is_created_after_its_cluster_counts() {
     until_ready(&env, "NodePool", "demo-workers").await;
     let message = condition(&env, "DevCluster", "demo", "HostSelected").2;
     assert!(
-        message.starts_with("chose host b for 10.0Gi") && message.contains("disk space left: a"),
+        message.starts_with("chose host b for 10.0Gi") && message.contains("insufficient disk space: a"),
         "{message}"
     );
 }

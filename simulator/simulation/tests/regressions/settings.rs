@@ -71,7 +71,7 @@ async fn rejected_setting_is_tried_once_and_blocks_no_renewal() {
     settled(&env, "UpgradeFailed").await;
     let (_, _, message) = condition(&env, "DevCluster", "demo", "Stalled");
     assert!(
-        message.contains("rolled back: demo-cp-0: kube-apiserver keeps ending: plugin NoSuchPlugin"),
+        message.contains("rolled back: demo-cp-0: kube-apiserver is crash-looping: plugin NoSuchPlugin"),
         "{message}"
     );
     until_within(&env, Duration::from_mins(45), "a renewal", async |env| {
@@ -129,7 +129,7 @@ async fn settings_that_cannot_work_are_refused_when_they_are_set() {
         (argument("anonymous-auth", "false"), "instead (KEP-4633)"),
         (
             argument("authentication-config", "/etc/kubernetes/pki/a.yaml"),
-            "refuses the kubelet's anonymous probes",
+            "rejects the kubelet's anonymous probes",
         ),
         (argument("feature-gates", "Other=true"), "either the field or the patch"),
         (

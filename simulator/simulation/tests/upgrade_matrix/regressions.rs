@@ -164,7 +164,8 @@ fn pod_that_never_ends_stalls_the_upgrade() {
         run.until("the upgrade stalls", |run| run.phase() == "Stalled").await;
         let (_, reason, message) = run.condition("Stalled");
         assert_eq!(reason, "DrainBlocked");
-        for part in ["draining demo-w0-0 since ", "pod default/held should have ended at ", "patch pod held"]
+        for part in
+            ["draining demo-w0-0 since ", "pod default/held should have terminated at ", "patch pod held"]
         {
             assert!(message.contains(part), "{part}: {message}");
         }

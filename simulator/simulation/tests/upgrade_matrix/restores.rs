@@ -36,7 +36,7 @@ async fn restore_with_fault(phase: &str, fault: Fault, workers: u64, pools: usiz
     run.until("the upgrade is committed", |run| run.upgrade()["status"]["rollbackPossible"] == "No").await;
     run.until("the API server answers", |run| child_api(&run.env).is_some()).await;
     let (_, _, message) = run.condition("PointOfNoReturnPassed");
-    assert!(message.contains("the snapshot is restored, and writes since"), "{message}");
+    assert!(message.contains("the etcd backup is restored, and writes since"), "{message}");
     run.create_object("meanwhile");
     run.inject(fault).await;
     run.until("the rollback starts", |run| run.phase() == "RollingBack").await;
@@ -91,7 +91,7 @@ fn every_transition_publishes_one_event() {
             }
         }
         assert_eq!(reported("attempt 3 of Addons failed"), 1);
-        assert_eq!(reported("restored the cluster from the snapshot"), 1);
+        assert_eq!(reported("restored the cluster from the etcd backup"), 1);
     });
 }
 

@@ -18,7 +18,7 @@ impl State {
             }
             if known.has_snapshot {
                 return Err(CallError::OperationFailed(format!(
-                    "domain {} has a snapshot, and redefining it would lose the data written since; commit or revert the snapshot first",
+                    "domain {} has a disk checkpoint, and redefining it would lose the data written since; commit or revert the checkpoint first",
                     spec.name
                 )));
             }
@@ -128,9 +128,7 @@ impl State {
         if matches!(domain.power, PowerState::Running | PowerState::Paused) {
             return Ok(domain);
         }
-        Err(CallError::OperationFailed(format!(
-            "domain {name} is off, expected a running one; start it first"
-        )))
+        Err(CallError::OperationFailed(format!("domain {name} is not running; start it first")))
     }
 
     pub(super) fn destroy_domain(&mut self, name: &str, owner: &Owner) -> Result<(), CallError> {

@@ -144,7 +144,7 @@ pub(super) fn read(
         found += count as u64;
     }
     if found != length {
-        return Err(bad(format!("changed while it was read: found {found} bytes, expected {length}")));
+        return Err(bad(format!("changed while it was read: it has {found} bytes instead of {length}")));
     }
     let capacity = match format {
         VolumeFormat::Raw => length,
@@ -154,7 +154,7 @@ pub(super) fn read(
     };
     let digest = digest::hex(&hash.finalize());
     if let Some(expected) = sha256.filter(|expected| *expected != digest) {
-        return Err(bad(format!("has SHA-256 {digest}, expected {expected}; build it again")));
+        return Err(bad(format!("has the SHA-256 digest {digest} instead of {expected}; build it again")));
     }
     Ok(VolumeInfo {
         name: name.to_owned(),

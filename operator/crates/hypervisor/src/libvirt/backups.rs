@@ -63,7 +63,7 @@ impl Session {
             (sys::VIR_DOMAIN_JOB_COMPLETED, _) => Ok(()),
             (_, message) => Err(self.operation_failed(format!(
                 "a backup job did not complete: {}",
-                message.as_deref().unwrap_or("it was cancelled")
+                message.as_deref().unwrap_or("it was canceled")
             ))),
         }
     }

@@ -58,7 +58,7 @@ impl Session {
                 return match status["exitcode"].as_i64() {
                     Some(0) => Ok(()),
                     code => Err(self.operation_failed(format!(
-                        "a command in machine {name} ended with exit status {}: {}",
+                        "a command in machine {name} exited with status {}: {}",
                         code.unwrap_or(-1),
                         String::from_utf8_lossy(
                             &STANDARD.decode(status["err-data"].as_str().unwrap_or("")).unwrap_or_default()

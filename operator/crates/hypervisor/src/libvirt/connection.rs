@@ -86,7 +86,7 @@ impl ConnectionManager {
                 State::Disconnected(message) => message.clone(),
                 State::Connecting => "the connection is being established".to_owned(),
             },
-            Ok(Err(_)) => "the thread that manages the connection has ended".to_owned(),
+            Ok(Err(_)) => "the thread that manages the connection has stopped".to_owned(),
             Err(_) => format!("the connection was not established within {} s", CONNECT_TIMEOUT.as_secs()),
         };
         Err(HypervisorError::Unavailable { operation: operation.to_owned(), message })

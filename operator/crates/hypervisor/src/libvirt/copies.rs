@@ -37,7 +37,7 @@ impl Session {
                 .ok_or_else(|| self.not_found(format!("volume {image}")))?;
         } else if let Some(backing) = parsed.backing {
             return Err(self.operation_failed(format!(
-                "volume {image} refers to the file {backing}, expected a volume that stands alone"
+                "volume {image} has the backing file {backing}, but must be a standalone volume"
             )));
         }
         self.copy_volume(&pool, spec, &source)

@@ -96,7 +96,7 @@ impl Session {
             let is_raw = position > 0 || method != CopyMethod::Overlay;
             // libvirt guesses the format from the first bytes, which the guest has written. It would open the files that they name.
             if is_raw && !self.parsed_volume(&source)?.is_raw {
-                return Err(self.operation_failed(format!("volume {volume} starts like a disk image; put a file system on that disk, and the image into a file")));
+                return Err(self.operation_failed(format!("volume {volume} cannot be copied, because its content starts with the header of a disk image; create a file system on that disk, and store the image in a file there")));
             }
             self.copy_volume(pool, &self.copy_spec(&source, copy, format)?, &source)?;
         }

@@ -46,7 +46,7 @@ impl Session {
             }
             if self.has_snapshot(&spec.name, &domain, &self.parsed(&domain)?)? == Some(true) {
                 return Err(self.operation_failed(format!(
-                    "domain {} has a snapshot, and redefining it would lose the data written since; commit or revert the snapshot first",
+                    "domain {} has a disk checkpoint, and redefining it would lose the data written since; commit or revert the checkpoint first",
                     spec.name
                 )));
             }
@@ -62,8 +62,10 @@ impl Session {
             }
         }
         if let Some(expected) = (self.machine_type.other_uri)(spec.domain_type) {
-            return Err(self
-                .operation_failed(format!("found domain type {:?}, expected {expected}", spec.domain_type)));
+            return Err(self.operation_failed(format!(
+                "domain type {:?} does not match the libvirt URI: it requires {expected}",
+                spec.domain_type
+            )));
         }
         let xml = (self.machine_type.definition)(self, spec)?;
         self.connect.define_domain_xml(&xml).map(drop).map_err(|error| self.map_error(&error))

@@ -47,7 +47,7 @@ impl Session {
         self.complete_volume_path(&disk.volume)?;
         let letter = next_disk_letter(&found.disks).ok_or_else(|| {
             self.operation_failed(format!(
-                "domain {name} has {} disks, expected fewer than 26; detach one first",
+                "domain {name} already has {} disks, and the limit is 26; detach one first",
                 found.disks.len()
             ))
         })?;

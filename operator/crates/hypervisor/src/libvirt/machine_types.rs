@@ -62,7 +62,7 @@ const CONTAINERS: MachineType = MachineType {
     request_shutdown: containers::request_shutdown,
     cut_power: Session::cut_power,
     suspension_hint: Some(
-        "container machines need a host with cgroup v1 for that: halt or isolate the machine instead",
+        "container machines can be suspended only on a host with cgroup v1: halt or isolate the machine instead",
     ),
     // The driver cannot change a device of a running container.
     change_link: Some(|domain, xml, connected| {

@@ -79,6 +79,6 @@ impl Session {
         if matches!(self.power(&domain)?, PowerState::Running | PowerState::Paused) {
             return Ok(domain);
         }
-        Err(self.operation_failed(format!("domain {name} is off, expected a running one; start it first")))
+        Err(self.operation_failed(format!("domain {name} is not running; start it first")))
     }
 }

@@ -106,7 +106,7 @@ impl Session {
             if sent > length || (count == 0 && sent < length) {
                 return Err(self.source_error(
                     upload,
-                    &format!("changed while it was read: found {sent} bytes, expected {length}"),
+                    &format!("changed while it was read: it has {sent} bytes instead of {length}"),
                 ));
             }
             if count == 0 {
@@ -117,8 +117,10 @@ impl Session {
         }
         let found = hex(&digest.finalize());
         match upload.sha256 {
-            Some(expected) if expected != found => Err(self
-                .source_error(upload, &format!("has SHA-256 {found}, expected {expected}; build it again"))),
+            Some(expected) if expected != found => Err(self.source_error(
+                upload,
+                &format!("has the SHA-256 digest {found} instead of {expected}; build it again"),
+            )),
             _ => Ok(()),
         }
     }

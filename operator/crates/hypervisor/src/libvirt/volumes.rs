@@ -173,7 +173,7 @@ impl Session {
     pub(super) fn check_volume_name(&self, name: &str) -> Result<(), HypervisorError> {
         if name.ends_with(COMPLETION_SUFFIX) {
             return Err(self.operation_failed(format!(
-                "found volume name {name}, expected one without the reserved suffix {COMPLETION_SUFFIX}"
+                "invalid volume name {name}: the suffix {COMPLETION_SUFFIX} is reserved"
             )));
         }
         Ok(())

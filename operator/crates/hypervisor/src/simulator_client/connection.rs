@@ -83,7 +83,7 @@ impl Connection {
     async fn open(socket: &Path, host: &str, settings: Option<Settings>) -> io::Result<Self> {
         let stream = UnixStream::connect(socket).await.map_err(|error| {
             let message = format!(
-                "{}: {error}; start seedbed-simulator with this --socket on the operator's machine, or correct spec.simulated.socket",
+                "{}: {error}; start seedbed-simulator with this --socket on the computer that runs the operator, or correct spec.simulated.socket",
                 socket.display()
             );
             io::Error::new(error.kind(), message)

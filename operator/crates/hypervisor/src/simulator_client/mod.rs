@@ -61,7 +61,7 @@ impl SimulatorClient {
             return Err(HypervisorError::Unavailable {
                 operation,
                 message: format!(
-                    "no answer within {} s; the host is being probed in the background",
+                    "timed out after {} s; the host is being probed in the background",
                     timeout.as_secs()
                 ),
             });

@@ -26,7 +26,7 @@ pub use render::{CONFLIST, ROUTES, RULES, UNIT, UNIT_FILE};
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum CniError {
     /// The pod CIDR has too few subnets for the machines that the node CIDR can hold.
-    #[error("pod CIDR {pod_cidr} is too small: found {available} subnets of size /{pod_prefix_len}, expected at least {needed}, because host indices in the node CIDR go up to {last}; use a larger pod CIDR or a smaller node CIDR", last = .needed - 1)]
+    #[error("pod CIDR {pod_cidr} is too small: it has {available} subnets of size /{pod_prefix_len}, but at least {needed} are needed, because host indices in the node CIDR go up to {last}; use a larger pod CIDR or a smaller node CIDR", last = .needed - 1)]
     PodCidrTooSmall {
         pod_cidr: Ipv4Net,
         /// The prefix length of a node's pod CIDR.
@@ -37,7 +37,7 @@ pub enum CniError {
         needed: u64,
     },
     /// The prefix length of a node's pod CIDR is out of range.
-    #[error("invalid prefix length for the subnets of pod CIDR {pod_cidr}: found {pod_prefix_len}, expected {} to 30", .pod_cidr.prefix_len())]
+    #[error("invalid prefix length {pod_prefix_len} for the subnets of pod CIDR {pod_cidr}: must be between {} and 30", .pod_cidr.prefix_len())]
     PrefixLen {
         pod_cidr: Ipv4Net,
         /// The prefix length of a node's pod CIDR.
@@ -45,7 +45,7 @@ pub enum CniError {
     },
     /// The address does not belong to a machine.
     #[error(
-        "invalid machine address: found {address}, expected a host index from {first} to {last} in node CIDR {node_cidr}"
+        "invalid machine address {address}: its host index in node CIDR {node_cidr} must be between {first} and {last}"
     )]
     NotAMachineAddress {
         address: Ipv4Addr,

@@ -143,7 +143,7 @@ mod tests {
         .unwrap_err();
         assert_eq!(
             error.to_string(),
-            "pod CIDR 10.244.0.0/20 is too small: found 16 subnets of size /24, expected at least 201, because host \
+            "pod CIDR 10.244.0.0/20 is too small: it has 16 subnets of size /24, but at least 201 are needed, because host \
              indices in the node CIDR go up to 200; use a larger pod CIDR or a smaller node CIDR"
         );
     }

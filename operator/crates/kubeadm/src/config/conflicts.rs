@@ -98,16 +98,16 @@ fn broken_dependency(component: &str, name: &str, value: &str) -> Option<&'stati
     let has = |item: &str| value.split(',').any(|found| found == item);
     Some(match (component, name) {
         ("controllerManager" | "scheduler", "leader-elect") if is_false => {
-            "with several control planes, all of them would act at once: remove the argument, or set spec.controlPlane.replicas to 1"
+            "with several control plane nodes, all replicas of the component would be active at the same time: remove the argument, or set spec.controlPlane.replicas to 1"
         }
         ("controllerManager", "controllers") if disables_signing(value) => {
             "nodes cannot join unless their certificates are approved and signed: keep csrapproving and csrsigning, as in *,bootstrapsigner,tokencleaner"
         }
         ("apiServer", "bind-address") if !matches!(value, "0.0.0.0" | "::") => {
-            "the API server has to listen on the address that the control planes share: use 0.0.0.0"
+            "the API server has to listen on the address that the control plane nodes share: use 0.0.0.0"
         }
         ("apiServer", "etcd-servers") => {
-            "snapshots and upgrades take care of the local etcd only: remove the argument"
+            "snapshots and upgrades support only the local etcd: remove the argument"
         }
         ("apiServer", "enable-bootstrap-token-auth") if is_false => {
             "nodes join with bootstrap tokens: remove the argument"
@@ -116,21 +116,21 @@ fn broken_dependency(component: &str, name: &str, value: &str) -> Option<&'stati
             "the kubelet's probes are anonymous, so it would restart the API server forever: allow only /livez and /readyz in the field anonymous of an authentication-config instead (KEP-4633)"
         }
         ("apiServer", "authorization-mode") if !has("RBAC") && !has("AlwaysAllow") => {
-            "only RBAC allows the kubelet's probes: keep it, as in Node,RBAC,Webhook"
+            "the kubelet's probes are authorized by RBAC: keep that mode, as in Node,RBAC,Webhook"
         }
         ("controllerManager" | "scheduler", "secure-port")
             if value != if component == "scheduler" { "10259" } else { "10257" } =>
         {
-            "the kubelet's probes keep the default port: remove the argument; bind-address=0.0.0.0 lets others reach that port"
+            "the kubelet's probes would still use the default port: remove the argument; to make that port reachable from outside, set bind-address=0.0.0.0"
         }
         ("etcd.local", "listen-metrics-urls") if !value.split(',').any(is_plain_url) => {
-            "failover and upgrades check etcd there without a certificate: add a URL such as http://0.0.0.0:2381"
+            "failover and upgrades use these URLs to check etcd without a client certificate: add a URL such as http://0.0.0.0:2381"
         }
         ("etcd.local", "listen-client-urls") if !has("https://0.0.0.0:2379") => {
             "the API server and the operator reach etcd at different addresses: add https://0.0.0.0:2379"
         }
         ("etcd.local", "listen-peer-urls") if !has("https://0.0.0.0:2380") => {
-            "each member has another address: add https://0.0.0.0:2380"
+            "each etcd member has a different address: add https://0.0.0.0:2380"
         }
         ("etcd.local", name) if ETCD_IDENTITY.contains(&name) => {
             "joins, snapshots and recoveries depend on kubeadm's value: remove the argument"

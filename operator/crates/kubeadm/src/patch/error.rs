@@ -58,12 +58,15 @@ pub enum PatchProblem {
     },
     /// The patch contains a strategic merge directive that is not supported, or not supported at this path.
     #[error(
-        "unsupported directive at {}: found {found}, expected $patch: delete or $patch: replace; write the desired value instead",
+        "unsupported directive {found} at {}: only $patch: delete and $patch: replace are supported; write the desired value instead",
         location(path)
     )]
     Directive { path: String, found: String },
     /// A list entry lacks the merge key.
-    #[error("missing merge key at {}: found an entry without {key:?}; add the field", location(path))]
+    #[error(
+        "missing merge key at {}: an entry does not have the field {key:?}; add the field",
+        location(path)
+    )]
     MergeKey {
         path: String,
         /// The merge key.
@@ -71,7 +74,7 @@ pub enum PatchProblem {
     },
     /// The document has no such field.
     #[error(
-        "unknown field at {}: found {field:?}, expected one of {known}; check the spelling and the indentation",
+        "unknown field {field:?} at {}: expected one of {known}; check the spelling and the indentation",
         location(path)
     )]
     UnknownField {
@@ -82,15 +85,18 @@ pub enum PatchProblem {
         /// The valid fields.
         known: String,
     },
-    #[error("invalid value at {}: found {found}, expected {expected}", location(path))]
+    #[error("invalid value at {}: got {found}, expected {expected}", location(path))]
     WrongType { path: String, found: String, expected: String },
     /// Patches of a pool cannot target this document.
     #[error(
-        "invalid target for a node pool: expected JoinConfiguration or KubeletConfiguration; move the patch to the DevCluster"
+        "invalid target for a node pool: must be JoinConfiguration or KubeletConfiguration; move the patch to the DevCluster"
     )]
     NotAllowedForPool,
     /// The patch changes a field that the operator controls.
-    #[error("protected field at {}: found {found}, expected {expected}; {instead}", location(path))]
+    #[error(
+        "protected field at {} cannot be patched: got {found}, expected {expected}; {instead}",
+        location(path)
+    )]
     Protected {
         path: String,
         /// The value after the patch.

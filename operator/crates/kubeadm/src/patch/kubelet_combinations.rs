@@ -17,14 +17,17 @@ pub(super) fn check(kubelet: &Value) -> Result<(), PatchProblem> {
         Err(PatchProblem::WrongType { path, found, expected })
     };
     if kubelet["registerNode"] == false {
-        return wrong("/registerNode".to_owned(), "true, because nobody else creates the node".to_owned());
+        return wrong(
+            "/registerNode".to_owned(),
+            "true, because only the kubelet registers the node".to_owned(),
+        );
     }
     let reservations = ["/reservedSystemCPUs", "/kubeReserved/cpu", "/systemReserved/cpu"];
     if kubelet["cpuManagerPolicy"] == "static"
         && reservations.iter().all(|path| kubelet.pointer(path).is_none())
     {
         let expected =
-            "none, or reserved processors: set reservedSystemCPUs, kubeReserved.cpu or systemReserved.cpu";
+            "none, unless CPUs are reserved: set reservedSystemCPUs, kubeReserved.cpu or systemReserved.cpu";
         return wrong("/cpuManagerPolicy".to_owned(), expected.to_owned());
     }
     let mut signals =

@@ -98,10 +98,7 @@ const INIT: FieldType = Object(&[
     ("patches", PATCHES),
     (
         "skipPhases",
-        List(&Form(
-            "a phase that the cluster can do without, for example addon/kube-proxy",
-            is_optional_phase,
-        )),
+        List(&Form("a phase that can be skipped, for example addon/kube-proxy", is_optional_phase)),
     ),
     ("timeouts", TIMEOUTS),
 ]);

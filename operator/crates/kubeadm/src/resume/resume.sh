@@ -125,10 +125,10 @@ phase network
 wait_for "the machine did not get the name $node and the address $address" has_identity
 [ ! -e /etc/seedbed/pod-routes ] || systemctl restart seedbed-pod-network.service
 phase api-server
-[ "$role" = first ] || wait_for 'the first control plane did not start' has_new_configuration
+[ "$role" = first ] || wait_for 'the first control plane node did not start' has_new_configuration
 [ "$role" != control-plane ] || join_etcd
 start_kubelet
-[ "$role" != control-plane ] || wait_for 'this member of etcd did not get its vote' has_vote
+[ "$role" != control-plane ] || wait_for 'this etcd member was not promoted to a voting member' has_vote
 [ "$role" = worker ] || systemctl start keepalived.service
 if [ "$role" = first ]; then
   wait_for 'etcd did not start' listens "$address" 2379

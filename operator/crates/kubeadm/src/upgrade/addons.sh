@@ -13,6 +13,6 @@ addons=all
 retry 300 kubeadm upgrade apply phase addon "$addons" --config "$work/upgrade.yaml"
 if [ -n "$proxy" ]; then
   image=$(kubectl --namespace kube-system get daemonset kube-proxy -o jsonpath='{.spec.template.spec.containers[0].image}')
-  [ "${image##*:}" = "$to" ] || fail "kubeadm did not upgrade kube-proxy: found $image, expected $to"
+  [ "${image##*:}" = "$to" ] || fail "kubeadm did not upgrade kube-proxy: its image is $image instead of version $to"
   kubectl --namespace kube-system rollout status daemonset kube-proxy --timeout 900s
 fi

@@ -50,7 +50,7 @@ pub fn version(text: &str) -> Result<(String, bool), ConfigurationError> {
     let document = read(text)?;
     let version = document["kubernetesVersion"].as_str().map(str::to_owned);
     let version =
-        version.ok_or_else(|| ConfigurationError::Unreadable("found no kubernetesVersion".to_owned()))?;
+        version.ok_or_else(|| ConfigurationError::Unreadable("kubernetesVersion is missing".to_owned()))?;
     let arguments = document["apiServer"]["extraArgs"].as_array();
     let emulates =
         arguments.is_some_and(|all| all.iter().any(|argument| argument["name"] == EMULATED_VERSION_FLAG));

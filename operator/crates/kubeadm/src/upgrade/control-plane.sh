@@ -1,6 +1,6 @@
 # Upgrades kube-apiserver, kube-controller-manager and kube-scheduler according to the kubeadm configuration of the cluster, and etcd if
 # upgrade.yaml enables it.
-[ -e "$home/saved" ] || fail "found no snapshot in $home/saved, expected one for a rollback"
+[ -e "$home/saved" ] || fail "the etcd backup in $home/saved is missing, and a rollback would need it"
 kubeadm=$home/bin/kubeadm
 [ -x "$kubeadm" ] || kubeadm=/usr/bin/kubeadm
 replace_configuration() {

@@ -58,4 +58,4 @@ if [ -e "$home/bin/kubelet" ]; then
   fi
   rm -rf -- "${home:?}"/{next,bin}
 fi
-[ "$(kubelet --version)" = "Kubernetes $to" ] || fail "found $(kubelet --version), expected Kubernetes $to: the files of the Preload step in $home/bin are missing"
+[ "$(kubelet --version)" = "Kubernetes $to" ] || fail "the kubelet reports $(kubelet --version) instead of Kubernetes $to: the files of the Preload step in $home/bin are missing"

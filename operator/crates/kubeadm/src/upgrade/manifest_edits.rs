@@ -20,7 +20,7 @@ pub fn manifest_edits(found: &[u8], expected: &[u8]) -> Vec<String> {
     let [Ok(found), Ok(expected)] =
         [found, expected].map(|text| serde_saphyr::from_slice(text).map(|pod| facts("", &pod)))
     else {
-        return vec!["is no valid YAML".to_owned()];
+        return vec!["is not valid YAML".to_owned()];
     };
     let describe = |verb: &str, fact: &String| match fact.split_once('=') {
         // The value of a variable can be a password.
@@ -28,7 +28,7 @@ pub fn manifest_edits(found: &[u8], expected: &[u8]) -> Vec<String> {
         _ => format!("{verb} {fact}"),
     };
     let added = found.difference(&expected).map(|fact| describe("has", fact));
-    let removed = expected.difference(&found).map(|fact| describe("lacks", fact));
+    let removed = expected.difference(&found).map(|fact| describe("is missing", fact));
     added.chain(removed).filter(|edit| !IGNORED.iter().any(|part| edit.contains(part))).collect()
 }
 
@@ -59,7 +59,7 @@ mod tests {
         let found = b"# edited\nspec: {containers: [{name: a, command: [a, --c=1, --b=2], env: [{name: KEY, value: hunter2}]}]}";
         assert_eq!(
             manifest_edits(found, expected),
-            ["has --b=2", "has spec.containers[a].env[KEY].value", "lacks --b=1"]
+            ["has --b=2", "has spec.containers[a].env[KEY].value", "is missing --b=1"]
         );
     }
 }

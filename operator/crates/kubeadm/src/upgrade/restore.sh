@@ -20,7 +20,7 @@ if [ ! -e "$home/restored" ]; then
   touch "$home/restored"
   sync
 fi
-[ -e "$home/saved" ] || fail "cannot restore: found no snapshot in $home/saved"
+[ -e "$home/saved" ] || fail "cannot restore: there is no etcd backup in $home/saved"
 echo 'seedbed: phase manifests'
 for file in admin super-admin kubelet controller-manager scheduler; do
   if [ -e "$home/saved/kubernetes/$file.conf" ]; then copy_files "$home/saved/kubernetes" "$file.conf"; fi

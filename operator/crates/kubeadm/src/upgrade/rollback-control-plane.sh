@@ -2,7 +2,7 @@
 mkdir -p /var/lib/seedbed/upgrades
 touch "$home.undone"
 saved=$home/saved
-[ -e "$saved" ] || fail "cannot restore the control plane: found no snapshot in $saved"
+[ -e "$saved" ] || fail "cannot restore the control plane: there is no etcd backup in $saved"
 echo 'seedbed: phase manifests'
 copy_files "$saved/kubernetes" manifests/etcd.yaml
 replace_control_plane "$saved/kubernetes" "$from"

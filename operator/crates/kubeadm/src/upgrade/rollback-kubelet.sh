@@ -21,4 +21,4 @@ if [ -e "$home/before" ]; then
   systemctl restart kubelet
   retry 300 is_stable
 fi
-[ "$(kubelet --version)" = "Kubernetes $from" ] || fail "found $(kubelet --version), expected Kubernetes $from: the copy in $home/before is missing"
+[ "$(kubelet --version)" = "Kubernetes $from" ] || fail "the kubelet reports $(kubelet --version) instead of Kubernetes $from: the copy in $home/before is missing"

@@ -12,7 +12,7 @@ reject_if_failing() {
     mounts=$(journalctl --identifier kubelet --output cat --since "@$(stat -c %Y "$manifest")" --grep "MountVolume.* failed.*\"$1-" --lines 1 --quiet) || true
     [ -z "$mounts" ] || reject "$(last_error "$1 does not start" <<<"${mounts##*Error: }")"
   elif [ "${logs[-1]##*/}" != 0.log ] && [ -s "${logs[-1]}" ] && ! pgrep --exact "${1:0:15}" >/dev/null && [ "${logs[-1]}" -nt /run/systemd/generator ]; then
-    reject "$(tail --lines 300 "${logs[-1]}" | last_error "$1 keeps ending")"
+    reject "$(tail --lines 300 "${logs[-1]}" | last_error "$1 is crash-looping")"
   fi
 }
 
@@ -116,7 +116,7 @@ restart_proxy() {
       grep --fixed-strings " $1 ") || true
     [[ $pods != *ImagePullBackOff* ]] || reject "kube-proxy cannot pull its image: with the admission plugin AlwaysPullImages, nodes have to reach its registry"
     failing=$(awk '$3 + 0 > 1 { print $1; exit }' <<<"$pods")
-    [ -z "$failing" ] || reject "$(system logs "$failing" --tail 300 | last_error 'kube-proxy keeps ending')"
+    [ -z "$failing" ] || reject "$(system logs "$failing" --tail 300 | last_error 'kube-proxy is crash-looping')"
     ((SECONDS < deadline)) || fail "kube-proxy has not restarted on all nodes"
     sleep 1
   done

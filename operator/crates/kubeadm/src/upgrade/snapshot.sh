@@ -11,7 +11,7 @@ rm -rf -- "$part"
 mkdir -p "$home" "$part"
 echo 'seedbed: phase etcd'
 container=$(running_containers etcd | head -n 1)
-[ -n "$container" ] || fail "found no running container of etcd"
+[ -n "$container" ] || fail "no etcd container is running"
 in_etcd() { ctr --namespace k8s.io tasks exec --exec-id "seedbed-$RANDOM$RANDOM" "$container" "$@"; }
 pki=/etc/kubernetes/pki/etcd
 snapshot=/var/lib/etcd/seedbed-snapshot.db

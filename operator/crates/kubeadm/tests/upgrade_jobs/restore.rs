@@ -36,7 +36,7 @@ fn restore_recovers_old_state_after_prepare() {
 fn damaged_snapshot_stops_restore_before_any_change() {
     const SAVED: &str = "var/lib/seedbed/upgrades/u/saved";
     let damages: [(&str, Damage); 6] = [
-        ("found no snapshot in", |guest| {
+        ("there is no etcd backup in", |guest| {
             fs::remove_dir_all(guest.0.path().join(SAVED)).unwrap();
         }),
         ("etcdutl is missing or empty", |guest| {
@@ -45,7 +45,7 @@ fn damaged_snapshot_stops_restore_before_any_change() {
         ("kube-scheduler.yaml is missing or empty", |guest| {
             guest.put(&format!("{SAVED}/kubernetes/manifests/kube-scheduler.yaml"), "");
         }),
-        ("etcd.db is corrupt: found SHA-256", |guest| {
+        ("etcd.db is corrupt: its SHA-256", |guest| {
             let path = guest.0.path().join(SAVED).join("etcd.db");
             let mut bytes = fs::read(&path).unwrap();
             bytes[3] ^= 1;

@@ -145,7 +145,7 @@ fn await_final_snapshot(observed: &MachineDeletion, snapshot: &FinalSnapshot) ->
     }
     let reason = Reason::WaitingForFinalSnapshot;
     match snapshot {
-        FinalSnapshot::Early => wait(reason, "the final snapshot is taken in a moment", RequeueHint::Soon),
+        FinalSnapshot::Early => wait(reason, "the final snapshot is about to be taken", RequeueHint::Soon),
         FinalSnapshot::Missing => Decision::Run(Effect::CreateFinalSnapshot),
         FinalSnapshot::Incomplete(state) => wait(
             reason,
@@ -166,7 +166,7 @@ fn await_replacement(observed: &MachineDeletion, last: &LastControlPlane) -> Dec
         None => start(&observed.domain).filter(|_| !observed.has_outage),
     };
     let message = format!(
-        "the last control plane stays until a new one has the cluster's data ({}); to delete the data, too, delete the DevCluster",
+        "the last control plane node is not deleted until a replacement has the cluster's data ({}); to delete the data too, delete the DevCluster",
         last.replacement
     );
     effect.map_or_else(|| wait(Reason::WaitingForReplacement, message, RequeueHint::Later), Decision::Run)

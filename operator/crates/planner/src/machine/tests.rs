@@ -232,7 +232,7 @@ fn worker_joins_relaxed_cluster_after_control_plane_start() {
     let (standard, relaxed, no_network) =
         (JoinAfter::of(false, true), JoinAfter::of(true, true), JoinAfter::of(true, false));
     let kubeadm = Some("kubeadm has not finished on the control plane yet");
-    let node = Some("the node of the control plane is not Ready yet");
+    let node = Some("the control plane node is not Ready yet");
     let api_server = Some("the API server does not respond yet");
     for (join_after, control_plane, expected) in [
         (standard, Observed::Known(ControlPlane::Starting), None),

@@ -149,12 +149,12 @@ impl Contents {
     pub fn mismatch(&self, spec: &DevClusterSpec, host: &str) -> Option<String> {
         if self.is_partial() {
             return Some(
-                "it has no control plane, because that was lost before the snapshot was taken: get the files on its disks with kubectl seedbed snapshot export".to_owned(),
+                "it contains no control plane node, because that node was lost before the snapshot was taken: to recover the files on the other disks, use kubectl seedbed snapshot export".to_owned(),
             );
         }
         if host != self.host {
             return Some(format!(
-                "the snapshot is on host {}, and the cluster on {host}: use a cluster on that host, or move the snapshot with kubectl seedbed snapshot export and import",
+                "the snapshot is on host {}, but the cluster is on {host}: use a cluster on that host, or move the snapshot with kubectl seedbed snapshot export and import",
                 self.host
             ));
         }
@@ -183,12 +183,12 @@ impl Contents {
         ];
         if let Some((field, _)) = fields.iter().find(|(_, is_same)| !is_same) {
             return Some(format!(
-                "spec.{field} differs from that of the snapshot, and its nodes cannot change: use the same value, as kubectl seedbed cluster clone does"
+                "spec.{field} differs from the value in the snapshot, and cannot be changed for its nodes: use the same value, as kubectl seedbed cluster clone does"
             ));
         }
         let requested = spec.network.node_cidr.as_ref().and_then(|cidr| cidr.parse::<Ipv4Net>().ok());
         let (found, expected) =
             (requested.map_or(ipam::NODE_PREFIX_LEN, |cidr| cidr.prefix_len()), self.node_cidr.prefix_len());
-        (found != expected).then(|| format!("spec.network.nodeCIDR: found a /{found}, expected a free /{expected}, as large as that of the snapshot"))
+        (found != expected).then(|| format!("spec.network.nodeCIDR: the range is a /{found}, but must be a free /{expected}, the same size as in the snapshot"))
     }
 }

@@ -85,9 +85,9 @@ crate::effect::effects! {
         AddFinalizer => "adding the finalizer",
         AcquireLock(Stage) => "locking the cluster",
         RecordStage(Stage) => "recording the next stage",
-        CreateUndoSnapshot => "taking a snapshot of the present",
+        CreateUndoSnapshot => "taking the undo snapshot",
         DeleteMachines => "deleting the machines",
-        ReplaceKeys => "giving the cluster the keys of the snapshot",
+        ReplaceKeys => "replacing the cluster's keys with those of the snapshot",
         CreateMachines(Vec<u32>) => "creating the machines of the snapshot",
         RecordResult(String) => "recording the result",
         ReleaseLock => "unlocking the cluster",
@@ -121,20 +121,22 @@ pub fn decide(observed: &RestoreObservation) -> Decision {
     }
     // A second run would take the snapshot of the first for one of the present.
     if stage.is_none() && (observed.undo != OwnSnapshot::Missing || !observed.new.is_empty()) {
-        return fail("this ClusterRestore has run before and has lost its result, so the cluster was not changed again: to restore it again, create another one".to_owned());
+        return fail("this ClusterRestore has already run and its result was lost, so the cluster was not changed again: to repeat the restore, create another ClusterRestore".to_owned());
     }
     if let (None, Some(why)) = (stage, observed.obstacle.as_ref().or(observed.postponed.as_ref())) {
         return Decision::Wait(why.clone());
     }
     match &observed.lock {
-        Lock::HeldBy(other) => {
-            wait(Reason::Queued, format!("waiting for {other} of the same cluster"), RequeueHint::Soon)
-        }
+        Lock::HeldBy(other) => wait(
+            Reason::Queued,
+            format!("waiting for {other}, which is running on the same cluster"),
+            RequeueHint::Soon,
+        ),
         _ if !observed.has_finalizer => Decision::Run(Effect::AddFinalizer),
         Lock::Free => Decision::Run(Effect::AcquireLock(stage.unwrap_or(Stage::Stopping))),
         Lock::Ours(Stage::Other(stage)) => stalled(
             Reason::OperatorOutdated,
-            format!("only a later version of the operator knows the stage {stage}: install that version"),
+            format!("only a newer version of the operator knows the stage {stage}: install that version"),
         ),
         // The controllers of the machines and pools follow the status.
         Lock::Ours(stage) if observed.announced != Some(*stage) => progress("preparing the next stage"),
@@ -161,9 +163,9 @@ fn stop(observed: &RestoreObservation) -> Decision {
     }
     match &observed.undo {
         OwnSnapshot::Missing if observed.needs_undo => Decision::Run(Effect::CreateUndoSnapshot),
-        OwnSnapshot::Pending(message) => progress(format!("taking a snapshot of the present: {message}")),
+        OwnSnapshot::Pending(message) => progress(format!("taking the undo snapshot: {message}")),
         OwnSnapshot::Stalled(message) => fail(format!(
-            "cannot take a snapshot of the present, which --no-undo (spec.skipUndoSnapshot) would give up: {message}; the cluster was not changed"
+            "cannot take the undo snapshot, which you can skip with --no-undo (spec.skipUndoSnapshot): {message}; the cluster was not changed"
         )),
         OwnSnapshot::Missing | OwnSnapshot::Complete => Decision::Run(Effect::RecordStage(Stage::Replacing)),
     }
@@ -190,7 +192,7 @@ fn start(observed: &RestoreObservation) -> Decision {
     for machine in &observed.new {
         match machine {
             NewMachine::Failed(message) => {
-                return fail(format!("the machines were replaced, and one did not start: {message}"));
+                return fail(format!("the machines were replaced, but one of them did not start: {message}"));
             }
             NewMachine::Stalled(message) => stuck = Some((message, true)),
             NewMachine::Slow(message) => stuck = stuck.or(Some((message, false))),
@@ -201,10 +203,10 @@ fn start(observed: &RestoreObservation) -> Decision {
     match (stuck, &observed.queued) {
         // That one is probably the way back.
         (Some((message, _)), Some(next)) => fail(format!(
-            "the machines were replaced, and ClusterRestore {next} took over while one did not start: {message}"
+            "the machines were replaced, but one of them had not started when ClusterRestore {next} took over: {message}"
         )),
         (Some((message, stalled)), None) => {
-            let message = format!("{message}; to give up, restore another snapshot");
+            let message = format!("{message}; to abandon this restore, restore another snapshot");
             Decision::Wait(Wait {
                 stalled,
                 requeue: RequeueHint::Soon,

@@ -24,7 +24,7 @@ impl RestoreSpace {
             undo.map(|bytes| bytes.saturating_add(RESERVE_BYTES)).filter(|needed| *needed > free)
         {
             return Err(format!(
-                "the host's storage pool has {} free, and the snapshot of the present needs {}: free some space, or give up the present state with --no-undo (spec.skipUndoSnapshot)",
+                "the host's storage pool has {} free, but the undo snapshot needs {}: free some space, or discard the current state with --no-undo (spec.skipUndoSnapshot)",
                 rounded(free),
                 rounded(needed),
             ));
@@ -32,7 +32,7 @@ impl RestoreSpace {
         let left = free.saturating_add(old_disks).saturating_sub(undo.unwrap_or(0));
         if new_disks > left {
             return Err(format!(
-                "the host's storage pool would have {} free, and the disks of the snapshot need {}: free some space",
+                "the host's storage pool would have {} free, but the disks of the snapshot need {}: free some space",
                 rounded(left),
                 rounded(new_disks),
             ));

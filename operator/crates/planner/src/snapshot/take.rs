@@ -68,7 +68,7 @@ crate::effect::effects! {
         DisownSecret => "protecting the keys and specs from the garbage collector",
         RecordCompletion => "recording that the snapshot is complete",
         ReleaseLock => "unlocking the cluster",
-        Withdraw => "deleting the final snapshot, which nothing waits for",
+        Withdraw => "deleting the final snapshot, which is no longer needed",
         Expire => "deleting the snapshot, which has expired",
         DeleteVolumes(Vec<String>) => "deleting the volumes",
         DeleteSecret => "deleting the keys and specs",
@@ -116,17 +116,19 @@ pub fn decide(observed: &SnapshotObservation) -> Decision {
 
 fn decide_pending(observed: &SnapshotObservation, disks: &Disks) -> Decision {
     match &observed.lock {
-        Lock::HeldBy(other) => {
-            wait(Reason::Queued, format!("waiting for {other} of the same cluster"), RequeueHint::Soon)
-        }
+        Lock::HeldBy(other) => wait(
+            Reason::Queued,
+            format!("waiting for {other}, which is running on the same cluster"),
+            RequeueHint::Soon,
+        ),
         Lock::OperationEnded => stalled(
             Reason::SnapshotUnusable,
-            "the operation that wanted this snapshot ended before it was taken: delete the snapshot",
+            "the operation that requested this snapshot ended before it was taken: delete the snapshot",
         ),
         _ if !disks.copied && disks.needed_bytes > disks.available_bytes => stalled(
             Reason::InsufficientCapacity,
             format!(
-                "the host's storage pool has {} free, and the snapshot needs {}: free some space on the host",
+                "the host's storage pool has {} free, but the snapshot needs {}: free some space on the host",
                 display(disks.available_bytes),
                 display(disks.needed_bytes)
             ),
@@ -157,7 +159,7 @@ pub fn decide_deletion(observed: &SnapshotDeletion) -> Decision {
     if let Some(user) = observed.users.first() {
         return wait(
             Reason::Deleting,
-            format!("{user} still needs the snapshot: wait for it, or delete it"),
+            format!("{user} still needs the snapshot: wait until it has finished, or delete it"),
             RequeueHint::Later,
         );
     }

@@ -13,11 +13,11 @@ crate::effect::effects! {
         DetachDisk => "detaching the upgrade disk",
         StartJob => "starting the step's job in the guest",
         /// Create a snapshot of the machine's disk. New writes go to an overlay.
-        CreateSnapshot => "creating a disk snapshot",
+        CreateSnapshot => "creating a disk checkpoint",
         /// Commit the overlay to the machine's disk, which deletes the snapshot.
-        CommitSnapshot => "committing the disk snapshot",
+        CommitSnapshot => "committing the disk checkpoint",
         /// Power off the machine, revert its disk to the snapshot, and start the machine again.
-        RevertToSnapshot => "reverting the disk to its snapshot",
+        RevertToSnapshot => "reverting the disk to its checkpoint",
         /// Cordon the node and record on it that this upgrade did.
         Cordon => "cordoning the node",
         Evict => "evicting pods",
@@ -27,7 +27,7 @@ crate::effect::effects! {
         CreateCheckJob => "creating the Job of a check",
         DeleteCheckJobs => "deleting the Jobs of checks",
         /// Give a control plane machine another size, with which its own controller restarts it.
-        ResizeMachine => "requesting another size of the machine",
+        ResizeMachine => "requesting the new size of the machine",
         /// Store the new settings as those of the cluster.
         RecordSettings => "recording the new settings",
         ReleaseLock => "releasing the upgrade lock",

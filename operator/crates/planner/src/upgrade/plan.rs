@@ -143,7 +143,7 @@ impl StepBuilder<'_> {
     fn commit(&self) -> UpgradeStep {
         let message = match self.kind {
             UpgradeKind::Minor => format!(
-                "end the emulation of {}: from now on the API server stores objects that it cannot read, and the upgrade cannot be rolled back",
+                "end the emulation of {}: from now on the API server stores objects that the old version cannot read, and the upgrade cannot be rolled back",
                 self.from
             ),
             UpgradeKind::Patch => format!(
@@ -158,7 +158,9 @@ impl StepBuilder<'_> {
         let (old, new) = self.machines.etcd.clone().unzip();
         let message = match &new {
             Some(new) => format!("replace etcd of {name} with version {new}"),
-            None => format!("replace etcd of {name} if the release of {} has another version", self.to),
+            None => {
+                format!("replace etcd of {name} if the release of {} has a different etcd version", self.to)
+            }
         };
         UpgradeStep { from: old, to: new, ..step(UpgradePhase::Etcd, machine(name), message) }
     }
@@ -167,7 +169,7 @@ impl StepBuilder<'_> {
         let message = if self.machines.control_planes.len() > 1 {
             format!("drain {name}, replace its kubelet, and uncordon it")
         } else {
-            format!("replace the kubelet of {name}; the only control plane is not drained")
+            format!("replace the kubelet of {name}; the only control plane node is not drained")
         };
         self.change(UpgradePhase::Nodes, machine(name), message)
     }
@@ -213,11 +215,11 @@ pub(super) fn preflight(cluster: UpgradeTarget) -> UpgradeStep {
 
 pub(super) fn snapshot(name: &str) -> UpgradeStep {
     let message = format!(
-        "create a verified snapshot of etcd, /etc/kubernetes and the kubeadm configuration of {name}, and a snapshot of its disk if the host supports it"
+        "create a verified backup of etcd, /etc/kubernetes and the kubeadm configuration of {name}, and a checkpoint of its disk if the host supports it"
     );
     with_compensation(
         step(UpgradePhase::Snapshot, machine(name), message),
-        "commit the disk snapshot and delete the etcd snapshot",
+        "commit the disk checkpoint and delete the etcd backup",
     )
 }
 

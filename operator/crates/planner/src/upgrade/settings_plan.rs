@@ -22,8 +22,10 @@ fn cluster(targets: &UpgradeTargets) -> UpgradeTarget {
 /// Returns the plan of an upgrade with equal versions, for [`with_settings`] to complete.
 pub fn same_version(targets: &UpgradeTargets) -> Plan {
     let of_cluster = |phase, message: &str| step(phase, cluster(targets), message.to_owned());
-    let commit =
-        of_cluster(UpgradePhase::Commit, "keep the new settings: from now on, only another edit leads back");
+    let commit = of_cluster(
+        UpgradePhase::Commit,
+        "commit the new settings: from now on, you can revert them only by editing the spec again",
+    );
     let point_of_no_return = commit.id.clone();
     let mut steps = vec![preflight(cluster(targets))];
     steps.extend(targets.control_planes.iter().map(|name| snapshot(name)));
@@ -73,7 +75,7 @@ fn details(phase: UpgradePhase, change: &SettingsChange, impact: &Impact) -> Vec
         ],
         UpgradePhase::Commit => vec![when(
             change.changes_key(),
-            "restart each kube-apiserver, so that it writes Secrets in the new way",
+            "restart each kube-apiserver, so that it writes Secrets with the new encryption settings",
         )],
         UpgradePhase::Verify => vec![list("the edit also replaces the workers of", &impact.replaced_pools)],
         _ => Vec::new(),
@@ -83,14 +85,14 @@ fn details(phase: UpgradePhase, change: &SettingsChange, impact: &Impact) -> Vec
 
 fn resize(name: &str, change: &SettingsChange) -> UpgradeStep {
     let [old, new] = [&change.from.size, &change.to.size]
-        .map(|size| format!("{} processors and {}Mi", size.cpus, size.memory_bytes() >> 20));
+        .map(|size| format!("{} CPUs and {}Mi", size.cpus, size.memory_bytes() >> 20));
     let resize =
         step(UpgradePhase::Resize, machine(name), format!("drain {name}, and restart it with {new}"));
     with_compensation(resize, &format!("restart it with {old}"))
 }
 
 fn encryption(change: &SettingsChange, targets: &UpgradeTargets) -> Vec<UpgradeStep> {
-    let rewrite = step(UpgradePhase::Encryption, cluster(targets), "write all Secrets again".to_owned());
+    let rewrite = step(UpgradePhase::Encryption, cluster(targets), "rewrite all Secrets".to_owned());
     let with_old_key = targets.control_planes.iter().filter(|_| change.from.key_generation().is_some());
     let remove = |name: &String| {
         step(

@@ -13,7 +13,7 @@ pub const NEWEST_TESTED_MINOR: u32 = 37;
 pub fn untested_warning(minor: u32) -> Option<String> {
     (minor > NEWEST_TESTED_MINOR).then(|| {
         format!(
-            "Kubernetes 1.{minor} is newer than 1.{NEWEST_TESTED_MINOR}, the newest version that this Seedbed was tested with: if the cluster fails, update Seedbed or use 1.{NEWEST_TESTED_MINOR}"
+            "Kubernetes 1.{minor} is newer than 1.{NEWEST_TESTED_MINOR}, the newest version that this Seedbed version was tested with: if the cluster fails, update Seedbed or use 1.{NEWEST_TESTED_MINOR}"
         )
     })
 }
@@ -69,7 +69,7 @@ pub fn upgrade_kind(from: Version, to: Version) -> Result<UpgradeKind, String> {
     }
     if to.major != from.major {
         return Err(format!(
-            "{to} is another major version than {from}, which the cluster runs: choose a v{} version",
+            "{to} has a different major version from {from}, which the cluster runs: choose a v{} version",
             from.major
         ));
     }
@@ -147,7 +147,7 @@ mod tests {
     #[case("v1.35.4", "v1.35.3", "is older than v1.35.4")]
     #[case("v1.35.4", "v1.34.9", "is older than v1.35.4")]
     #[case("v1.35.4", "v1.37.0", "upgrade to a v1.36 first")]
-    #[case("v1.35.4", "v2.0.0", "another major version")]
+    #[case("v1.35.4", "v2.0.0", "a different major version")]
     fn other_upgrades_are_rejected_with_a_reason(#[case] from: &str, #[case] to: &str, #[case] part: &str) {
         let message = upgrade_kind(v(from), v(to)).unwrap_err();
         assert!(message.contains(part), "{message}");

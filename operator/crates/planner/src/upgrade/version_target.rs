@@ -103,7 +103,7 @@ pub fn decide(observed: &VersionObservation, is_taken: &dyn Fn(&str) -> bool) ->
     };
     if upgrades().any(|upgrade| upgrade.recently_completed && is_stale(upgrade)) {
         return VersionDecision::Unknown(
-            "the version of the API server was not read since the last upgrade finished".to_owned(),
+            "the version of the API server has not been read since the last upgrade finished".to_owned(),
         );
     }
     if running == observed.desired {
@@ -129,7 +129,9 @@ pub fn decide(observed: &VersionObservation, is_taken: &dyn Fn(&str) -> bool) ->
 fn next(observed: &VersionObservation, running: Version) -> Result<Version, String> {
     let desired = observed.desired;
     if desired.major != running.major {
-        return Err(format!("{desired} is another major version than {running}, which the cluster runs"));
+        return Err(format!(
+            "{desired} has a different major version from {running}, which the cluster runs"
+        ));
     }
     if desired.minor - running.minor <= 1 {
         return Ok(desired);
@@ -138,7 +140,7 @@ fn next(observed: &VersionObservation, running: Version) -> Result<Version, Stri
     let between = observed.releases.iter().filter(|v| (v.major, v.minor) == (running.major, minor)).max();
     between.copied().ok_or_else(|| {
         format!(
-            "an upgrade from {running} to {desired} needs a v{}.{minor} release first, because Kubernetes cannot skip minor versions, and no KubernetesRelease has one: create it",
+            "an upgrade from {running} to {desired} needs a v{}.{minor} release first, because Kubernetes cannot skip minor versions, but no such KubernetesRelease exists: create one",
             running.major
         )
     })

@@ -64,7 +64,8 @@ fn describe_running(jobs: &[ExistingAddonJob], unready: impl Fn(&str) -> Vec<Str
     let sentences = groups.into_iter().filter_map(|(jobs, (verb, causes))| {
         let names: Vec<_> = jobs.iter().map(|existing| &existing.job.addon).collect();
         let (names, first) = (message::list(&names), jobs.first()?);
-        let state = format!("{verb} {names}: {} is running since {}", job_of(&first.job), first.created_at);
+        let state =
+            format!("{verb} {names}: {} has been running since {}", job_of(&first.job), first.created_at);
         Some([vec![state], causes].concat().join("; "))
     });
     sentences.reduce(|all, one| format!("{all}; {one}"))

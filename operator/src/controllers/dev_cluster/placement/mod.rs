@@ -55,7 +55,7 @@ pub async fn reconcile(
                 (_, Some(host)) => format!("host {host} has ClusterSnapshot {name}"),
                 (Some(_), None) => format!("waiting until ClusterSnapshot {name} has a host"),
                 (None, None) => {
-                    format!("spec.source: no ClusterSnapshot named {name} exists in this namespace")
+                    format!("spec.source: ClusterSnapshot \"{name}\" not found in this namespace")
                 }
             };
             Placement { host, message, has_alternatives: false }

@@ -26,7 +26,7 @@ pub fn initialization(scope: &ClusterScope, initialized: bool) -> ConditionUpdat
             type_,
             false,
             Reason::NotInitialized,
-            "the machine of the control plane does not exist yet",
+            "the control plane machine does not exist yet",
         ),
         Some(machine) => from_machine(type_, machine),
     }
@@ -80,7 +80,7 @@ pub fn control_plane(scope: &ClusterScope, assessment: &Assessment, initialized:
             type_,
             false,
             Reason::NotInitialized,
-            "the machine of the control plane no longer exists",
+            "the control plane machine no longer exists",
         ),
         // `Deleting` would mean that the cluster is being deleted.
         Some(machine)
@@ -92,7 +92,7 @@ pub fn control_plane(scope: &ClusterScope, assessment: &Assessment, initialized:
         Some(machine) => from_machine(type_, machine),
         None if i32::try_from(machines.len()) != Ok(desired) => {
             let message = format!(
-                "spec.controlPlane.replicas is {desired}, and the number of control planes is {}",
+                "spec.controlPlane.replicas is {desired}, but the number of control plane nodes is {}",
                 machines.len()
             );
             ConditionUpdate::new(type_, false, Reason::ScalingControlPlane, message)
@@ -101,7 +101,7 @@ pub fn control_plane(scope: &ClusterScope, assessment: &Assessment, initialized:
             type_,
             true,
             Reason::ControlPlaneAvailable,
-            "the API server responds, and all nodes of the control plane are Ready",
+            "the API server responds, and all control plane nodes are Ready",
         ),
     }
 }
@@ -129,7 +129,7 @@ pub fn up_to_date(scope: &ClusterScope, observed: &ClusterObservation) -> Condit
     let first =
         if observed.control_planes.len() > 1 { "" } else { "set spec.controlPlane.replicas to 3, then " };
     let message = format!(
-        "changes of commands have not reached {}: {first}delete one outdated DevMachine at a time, each while the cluster is Ready",
+        "changes to preKubeadmCommands or postKubeadmCommands have not been applied to {}: {first}delete the outdated DevMachines one at a time, and wait until the cluster is Ready after each",
         outdated.join(", ")
     );
     ConditionUpdate::new(type_, false, Reason::ControlPlaneOutdated, message)
@@ -189,25 +189,25 @@ pub fn version_drift(scope: &ClusterScope, assessment: &Assessment) -> Condition
         Some(VersionDecision::NewerThanSpec(running)) => drifts(
             Reason::NewerThanSpec,
             format!(
-                "the cluster runs {running}, and spec.version is {desired}: set spec.version to {running}, because Kubernetes does not support downgrades"
+                "the cluster runs {running}, but spec.version is {desired}: set spec.version to {running}, because Kubernetes does not support downgrades"
             ),
         ),
         Some(VersionDecision::Failed(name)) => drifts(
             Reason::UpgradeFailed,
             format!(
-                "spec.version is {desired}, and ClusterUpgrade {name} failed: see its conditions, then delete it to retry, or revert spec.version"
+                "spec.version is {desired}, but ClusterUpgrade {name} failed: see its conditions, then delete it to retry, or revert spec.version"
             ),
         ),
         Some(VersionDecision::Cancelled(name)) => drifts(
             Reason::UpgradeCancelled,
             format!(
-                "spec.version is {desired}, and ClusterUpgrade {name} was cancelled: revert spec.version, or delete the ClusterUpgrade to retry"
+                "spec.version is {desired}, but ClusterUpgrade {name} was canceled: revert spec.version, or delete the ClusterUpgrade to retry"
             ),
         ),
         Some(VersionDecision::Restored(running)) => drifts(
             Reason::Restored,
             format!(
-                "spec.version is {desired}, and a ClusterRestore has returned the cluster to {running}: set spec.version to {running}, or create a ClusterUpgrade"
+                "spec.version is {desired}, but a ClusterRestore has returned the cluster to {running}: set spec.version to {running}, or create a ClusterUpgrade"
             ),
         ),
         Some(VersionDecision::NoUpgradePath(why)) => {

@@ -178,8 +178,8 @@ pub fn build_hibernation(
         condition::ADDONS_READY,
     ];
     let parts = parts.into_iter().filter(|type_| cluster.condition(type_).is_some());
-    let updates =
-        parts.map(|type_| ConditionUpdate::new(type_, false, Reason::Hibernated, "the cluster hibernates"));
+    let updates = parts
+        .map(|type_| ConditionUpdate::new(type_, false, Reason::Hibernated, "the cluster is hibernated"));
     for machine in &mut status.control_planes {
         machine.ready = false;
     }

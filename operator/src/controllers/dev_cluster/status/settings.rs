@@ -30,17 +30,17 @@ pub fn drift(
         SettingsDecision::UpToDate => return Some(ConditionUpdate::new(type_, false, Reason::AsExpected, "")),
         SettingsDecision::FollowsVersion => {
             let reason = if version == Reason::ChildClusterUnreachable { Reason::UpgradeInProgress } else { version };
-            (reason, "the settings follow the version: see the condition VersionDrift".to_owned())
+            (reason, "the settings are applied with or after the version upgrade: see the VersionDrift condition".to_owned())
         }
         SettingsDecision::Create(NewUpgrade { name, .. }) | SettingsDecision::InProgress(name) => {
             (Reason::UpgradeInProgress, about(name, "is in progress"))
         }
         SettingsDecision::Delete(name) => (Reason::UpgradeInProgress, format!("deleting ClusterUpgrade {name}, which was not started")),
         SettingsDecision::Failed(name) => (Reason::UpgradeFailed, ended(name, "was rolled back")),
-        SettingsDecision::Cancelled(name) => (Reason::UpgradeCancelled, ended(name, "was cancelled")),
+        SettingsDecision::Cancelled(name) => (Reason::UpgradeCancelled, ended(name, "was canceled")),
         SettingsDecision::Restored => (
             Reason::Restored,
-            "a ClusterRestore has brought status.appliedSettings back: set the spec to them, or create a ClusterUpgrade".to_owned(),
+            "a ClusterRestore has restored earlier settings: change the spec to match status.appliedSettings, or create a ClusterUpgrade to apply the spec".to_owned(),
         ),
     };
     Some(ConditionUpdate::new(type_, true, reason, message))

@@ -132,7 +132,7 @@ impl Channel<'_> {
             searched = self.unread.len();
             if searched > MAX_LINE_BYTES {
                 return Err(AgentError::Unresponsive(format!(
-                    "found a response of more than {} MiB, expected a shorter one",
+                    "the response is larger than the limit of {} MiB",
                     MAX_LINE_BYTES >> 20
                 )));
             }

@@ -79,7 +79,7 @@ impl Session {
     ) -> Result<String, AgentError> {
         let _open = console.stream.lock();
         if console.ending().is_some_and(|id| domain.id() == Some(id)) {
-            return Err(AgentError::Unresponsive("the machine is going off".to_owned()));
+            return Err(AgentError::Unresponsive("the machine is powering off".to_owned()));
         }
         if !has_init(domain) {
             return Err(AgentError::machine_is_off());

@@ -87,7 +87,7 @@ impl Session {
         if let Some((name, content)) = files.iter().find(|(_, content)| content.len() > MAX_ENVIRONMENT_BYTES)
         {
             return Err(unreadable(format!(
-                "{name} has {} bytes, expected at most {MAX_ENVIRONMENT_BYTES} for a container machine; use fewer SSH keys",
+                "{name} has {} bytes, but the limit for a container machine is {MAX_ENVIRONMENT_BYTES}; use fewer SSH keys",
                 content.len()
             )));
         }

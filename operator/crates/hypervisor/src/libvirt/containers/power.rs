@@ -45,7 +45,7 @@ impl Session {
             self.cut_power(domain)?;
         }
         Err(self.operation_failed(format!(
-            "libvirt did not learn the PID of process 1 of domain {name} in {} starts; check the load of the host and the log of libvirtd",
+            "libvirt could not determine the PID of the init process of domain {name} in {} attempts to start it; check the load of the host and the log of libvirtd",
             START_WAITS.len()
         )))
     }
@@ -92,7 +92,7 @@ impl Session {
                     |error| self.map_error(&error),
                     |()| {
                         self.operation_failed(
-                            "libvirt still reports the machine as running after its power was cut",
+                            "libvirt still reports the machine as running after it was powered off",
                         )
                     },
                 ));

@@ -73,7 +73,7 @@ impl Session {
         match self.find_copy(&self.storage_pool()?, &root)? {
             Some(_) => Ok(()),
             None => Err(self.operation_failed(format!(
-                "volume {root} is missing or incomplete; revert the domain to its snapshot first"
+                "volume {root} is missing or incomplete; revert the domain to its disk checkpoint first"
             ))),
         }
     }

@@ -12,11 +12,11 @@ pub(crate) enum XmlError {
     Syntax(String),
     /// Seedbed's metadata has a format of a later version.
     #[error(
-        "found metadata of format version {0}; a later version of the operator wrote it, so this one changes nothing: install that version"
+        "the metadata has format version {0}, which a newer version of the operator wrote; this operator changes nothing: install the newer version"
     )]
     NewerFormat(String),
     /// A required part is missing or invalid.
-    #[error("the host returned unexpected XML: found {found}, expected {expected}")]
+    #[error("the host returned unexpected XML: got {found}, expected {expected}")]
     Content { found: String, expected: String },
 }
 

@@ -29,10 +29,10 @@ pub fn events_between(before: &UpgradeState, after: &UpgradeState) -> Vec<Upgrad
     events.extend(outcome.map(|outcome| match outcome {
         Outcome::Done => event(Reason::Upgraded, false, "completed the upgrade".to_owned()),
         Outcome::Cancelled => {
-            event(Reason::Cancelled, false, "cancelled the upgrade and rolled back all changes".to_owned())
+            event(Reason::Cancelled, false, "canceled the upgrade and rolled back all changes".to_owned())
         }
         Outcome::RolledBack if after.is_restored() => {
-            event(Reason::RestoredFromSnapshot, true, "restored the cluster from the snapshot".to_owned())
+            event(Reason::RestoredFromSnapshot, true, "restored the cluster from the etcd backup".to_owned())
         }
         Outcome::RolledBack => event(Reason::RolledBack, true, "rolled back all changes".to_owned()),
     }));

@@ -41,11 +41,11 @@ fn problem(observed: &HealthObservation<'_>) -> Result<(), String> {
     let to = observed.to;
     let (version, emulation) = known(&observed.api_server)?;
     if *version != to.to_string() {
-        return Err(format!("the API server runs {version}, expected {to}"));
+        return Err(format!("the API server runs {version} instead of {to}"));
     }
     let expected = observed.emulated.clone().unwrap_or_else(|| to.minor_version());
     if let Some(found) = emulation.as_ref().filter(|found| **found != expected) {
-        return Err(format!("the emulation version of the API server is {found}, expected {expected}"));
+        return Err(format!("the emulation version of the API server is {found} instead of {expected}"));
     }
     let pods = known(observed.pods)?;
     let not_ready: Vec<_> = pods.iter().filter(|pod| !pod.ready).map(ToString::to_string).collect();
@@ -53,7 +53,7 @@ fn problem(observed: &HealthObservation<'_>) -> Result<(), String> {
         return Err(format!("not Ready: {}", not_ready.join(", ")));
     }
     if pods.is_empty() {
-        return Err("found no control plane pods".to_owned());
+        return Err("no control plane pods were found".to_owned());
     }
     let mut machines = known(&observed.machines)?.iter();
     machines.find_map(|machine| node_problem(machine, to, observed.is_end)).map_or(Ok(()), Err)
@@ -68,10 +68,10 @@ fn node_problem(machine: &JoinedMachine, to: Version, is_end: bool) -> Option<St
         Some(Ok(found)) if machine.may_lag => match Version::parse(found) {
             Some(version) => kubelet_skew(version, to).map(|problem| format!("node {name}: {problem}")),
             None => Some(format!(
-                "node {name}: cannot parse the kubelet's version: found {found:?}, expected for example v1.35.4"
+                "node {name} reports an invalid kubelet version {found:?}: expected a version such as v1.35.4"
             )),
         },
         Some(Ok(found)) => (*found != to.to_string())
-            .then(|| format!("the kubelet of node {name} is {found}, expected {to}")),
+            .then(|| format!("the kubelet of node {name} has version {found} instead of {to}")),
     }
 }

@@ -149,7 +149,7 @@ impl Machine {
             Task::Resize => match self.job {
                 Observed::Known(Job::NotStarted) => MachineAction::Run(Effect::ResizeMachine),
                 Observed::Known(Job::Running) => {
-                    wait(Reason::Upgrading, format!("{} is drained and restarted", self.name))
+                    wait(Reason::Upgrading, format!("{} is being drained and restarted", self.name))
                 }
                 _ => self.job(),
             },

@@ -186,7 +186,9 @@ impl UpgradeState {
         next.transitions += 1;
         next.rollback = Some(UpgradeRollback {
             cause: RollbackCause::ClusterRestored,
-            message: format!("the upgrade was stalled and has ended for ClusterRestore {restore}"),
+            message: format!(
+                "the upgrade was stalled, and was aborted so that ClusterRestore {restore} can run"
+            ),
             since: k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(now),
             writes_lost_since: None,
             reverted_disks: Vec::new(),
@@ -308,7 +310,7 @@ pub fn decide(upgrade: &UpgradeState, observed: &UpgradeObservation, now: Timest
     }
     if let Some(value) = upgrade.unknown_value() {
         let message = format!(
-            "the status contains {value}, which only a later version of the operator knows: install that version to continue the upgrade"
+            "the status contains {value}, which only a newer version of the operator knows: install that version to continue the upgrade"
         );
         return stalled(Reason::OperatorOutdated, message).into();
     }

@@ -20,13 +20,15 @@ use super::{UpgradeObservation, UpgradeState};
 fn compensation(phase: UpgradePhase) -> Option<&'static str> {
     Some(match phase {
         UpgradePhase::Commit => {
-            "restore etcd from the snapshot, and restore the previous manifests; writes since the snapshot are lost"
+            "restore etcd from the etcd backup, and restore the previous manifests; writes since the backup are lost"
         }
-        UpgradePhase::Etcd => "nothing to do: the snapshot contains it",
+        UpgradePhase::Etcd => "nothing to do: restoring the etcd backup undoes this step",
         UpgradePhase::Nodes => "restore the previous kubelets, without a drain",
-        UpgradePhase::Addons | UpgradePhase::Encryption => "nothing to do: the data of etcd contains them",
+        UpgradePhase::Addons | UpgradePhase::Encryption => {
+            "nothing to do: the etcd backup contains the previous objects"
+        }
         UpgradePhase::Verify => {
-            "check the snapshot and prepare its restore before anything changes; if the snapshot is unusable and the disk has a snapshot, Commit reverts the disk"
+            "verify the etcd backup and prepare its restore before anything changes; if the backup is unusable and a disk checkpoint exists, the rollback of Commit reverts the disk"
         }
         _ => return None,
     })
@@ -79,7 +81,7 @@ impl UpgradeState {
         let since = self.snapshot_since();
         let since_text = since.as_ref().map(|at| at.0.strftime(" since %Y-%m-%dT%H:%M:%SZ").to_string());
         let message = format!(
-            "{why}; restoring the snapshot, so that writes{} are lost",
+            "{why}; restoring the etcd backup, so that writes{} are lost",
             since_text.unwrap_or_else(|| " since it was taken".to_owned())
         );
         let mut next = self.start_rollback(RollbackCause::FailedAfterCommit, message, now);
@@ -104,7 +106,7 @@ impl UpgradeState {
         next.transitions += 1;
         if let Some(rollback) = &mut next.rollback {
             rollback.message = format!(
-                "{}; the snapshot on {machine} is unusable ({why}): reverting its disk to the time of the snapshot",
+                "{}; the etcd backup on {machine} is unusable ({why}): reverting its disk to the checkpoint from the same time",
                 rollback.message
             );
             rollback.reverted_disks.push(machine);

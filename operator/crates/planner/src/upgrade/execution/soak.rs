@@ -220,7 +220,7 @@ fn permanent_failure(
     let loops = baseline.restarts.iter().find_map(|start| {
         let restarts = found?.get(&start.pod)? - start.count;
         (restarts > allowed).then(|| {
-            format!("pod kube-system/{} restarted {restarts} times, expected at most {allowed}", start.pod)
+            format!("pod kube-system/{} restarted {restarts} times, but the limit is {allowed}", start.pod)
         })
     });
     let longest = soak.max(CHECK_TIMEOUT);
@@ -277,7 +277,7 @@ fn error_rate(start: &RequestCounts, found: &RequestCounts) -> Option<String> {
     let (total, failed) = (found.total - start.total, found.failed - start.failed);
     (total >= MIN_REQUESTS && failed * 100 > total * MAX_ERROR_PERCENT).then(|| {
         format!(
-            "the API server answered {failed} of {total} requests with a server error (5xx): found {} %, expected at most {MAX_ERROR_PERCENT} %",
+            "the API server responded to {failed} of {total} requests with a server error (5xx), which is {} %; the limit is {MAX_ERROR_PERCENT} %",
             failed * 100 / total
         )
     })

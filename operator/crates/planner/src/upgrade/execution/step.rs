@@ -48,7 +48,7 @@ fn wait_for_addons(pending: &Observed<Option<String>>) -> StepAction {
     let message = match pending {
         Observed::Known(None) => return StepAction::Done,
         Observed::Known(Some(addon)) => {
-            format!("updating the add-on {addon}: see the condition AddonsReady of the DevCluster")
+            format!("updating the add-on {addon}: see the AddonsReady condition of the DevCluster")
         }
         Observed::Unknown(why) => format!("cannot read the state of the add-ons: {why}"),
     };

@@ -653,7 +653,7 @@ fn unusable_snapshot_reverts_disk() {
     let rollback = trial.upgrade.rollback.unwrap();
     assert_eq!(rollback.reverted_disks, ["demo-cp-0"]);
     assert!(
-        rollback.message.ends_with("; the snapshot on demo-cp-0 is unusable (the snapshot is damaged): reverting its disk to the time of the snapshot"),
+        rollback.message.ends_with("; the etcd backup on demo-cp-0 is unusable (the snapshot is damaged): reverting its disk to the checkpoint from the same time"),
         "{}",
         rollback.message
     );
@@ -781,7 +781,7 @@ fn persistent_server_errors_fail_the_soak() {
     trial.until_soak();
     trial.requests(2, 500, 100);
     let why = trial.rollback_message();
-    assert!(why.contains("answered 100 of 500 requests"), "{why}");
+    assert!(why.contains("responded to 100 of 500 requests"), "{why}");
 }
 
 #[test]

@@ -55,7 +55,7 @@ pub(super) fn alpha_gates(input: &PreflightInput, findings: &mut Findings) {
     }
     let alpha: Vec<&str> = gates.alpha.iter().map(String::as_str).collect();
     let message = format!(
-        "the API server has alpha features enabled ({}), which Kubernetes does not support while the new version emulates the old one, so that a rollback may lose what they stored: to upgrade without them, remove them from apiServer.extraArgs in the cluster, with `kubectl --namespace kube-system edit configmap kubeadm-config`",
+        "the API server has alpha features enabled ({}). Kubernetes does not support them while the new version emulates the old one, so a rollback may lose their data. To upgrade without them, remove them from apiServer.extraArgs in the cluster, with `kubectl --namespace kube-system edit configmap kubeadm-config`",
         alpha.join(", ")
     );
     findings.warning(check, object, message);

@@ -13,9 +13,9 @@ const WARNING_PERIOD: SignedDuration = SignedDuration::from_hours(30 * 24);
 /// How many files a message lists.
 const MAX_LISTED: usize = 3;
 /// How to renew a certificate that kubeadm issued.
-const RENEW: &str = "run `kubeadm certs renew all` on the control plane, then restart its static pods (https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-certs/#manual-certificate-renewal)";
+const RENEW: &str = "run `kubeadm certs renew all` on the control plane node, then restart its static pods (https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-certs/#manual-certificate-renewal)";
 /// How to renew a certificate authority.
-const ROTATE: &str = "kubeadm does not renew certificate authorities: rotate it (https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/), or create a new cluster";
+const ROTATE: &str = "kubeadm does not renew certificate authorities: rotate the CA (https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/), or create a new cluster";
 
 pub(super) fn valid(input: &PreflightInput, findings: &mut Findings) {
     let check = PreflightCheck::Certificates;
@@ -116,7 +116,7 @@ mod tests {
             info.certificates[1] = certificate_of_hours("/etc/kubernetes/pki/ca.crt", true, 1);
         }));
         assert_eq!(severity, PreflightSeverity::Error);
-        assert_contains(&message, &["pki/ca.crt", "does not renew", "rotate it"]);
+        assert_contains(&message, &["pki/ca.crt", "does not renew", "rotate the CA"]);
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub(super) fn checks(input: &PreflightInput, findings: &mut Findings) {
                     continue;
                 };
                 let message = format!(
-                    "fails before the upgrade: {why}; the upgrade would be rolled back: fix the service, or check {name} in spec.checks"
+                    "already fails before the upgrade: {why}; the upgrade would be rolled back: fix the service, or correct the check {name} in spec.checks"
                 );
                 findings.error(check, object, message);
             }
@@ -60,7 +60,7 @@ mod tests {
     #[case::unreachable_cluster(
         CheckResult::Job("shop".into(), Observed::Unknown("no route".into())),
         PreflightSeverity::Unknown,
-        &["cannot observe the dry run of its Job: no route"]
+        &["cannot check the dry run of its Job: no route"]
     )]
     fn check_that_fails_before_the_upgrade_is_reported(
         #[case] result: CheckResult,

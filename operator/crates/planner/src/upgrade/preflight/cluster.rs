@@ -19,7 +19,7 @@ pub(super) fn addons(input: &PreflightInput, findings: &mut Findings) {
     let object = format!("DevCluster {}", input.cluster);
     if let Some(Err(why)) = findings.known(check, &object, "its AddonsReady condition", &input.addons) {
         let message = format!(
-            "{why}: correct this before the upgrade, because afterwards it is unclear what caused it"
+            "{why}: fix this before the upgrade, so that it is not mistaken for a result of the upgrade"
         );
         findings.warning(check, object, message);
     }
@@ -36,7 +36,7 @@ pub(super) fn paused(input: &PreflightInput, findings: &mut Findings) {
         findings.error(
             PreflightCheck::Paused,
             format!("DevCluster {}", input.cluster),
-            "the cluster hibernates: wake it",
+            "the cluster is hibernated: wake it with `kubectl seedbed cluster wake`",
         );
     }
 }

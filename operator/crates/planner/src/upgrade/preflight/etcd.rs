@@ -42,21 +42,24 @@ pub(super) fn path(input: &PreflightInput, findings: &mut Findings) {
     let object = format!("DevCluster {}", input.cluster);
     if from.minor == UPGRADED_BY_KUBEADM && to.minor == from.minor + 1 && from.patch < oldest {
         let message = format!(
-            "the upgrade replaces etcd {old} by {new}, as kubeadm does, although etcd asks for 3.{}.{oldest} or later before that step: if you need the cluster's data, first run `kubectl seedbed snapshot create {}`",
+            "the upgrade replaces etcd {old} with {new}, as kubeadm does, although etcd recommends 3.{}.{oldest} or later before that step: if you need the cluster's data, first run `kubectl seedbed snapshot create {}`",
             from.minor, input.cluster
         );
         findings.warning(PreflightCheck::Etcd, object, message);
         return;
     }
     let problem = if to.minor > from.minor + 1 || to.minor < from.minor {
-        "etcd moves only to its next minor version".to_owned()
+        "etcd can be upgraded only one minor version at a time".to_owned()
     } else if to.minor > from.minor && from.patch < oldest {
-        format!("etcd requires 3.{}.{oldest} or later before its next minor version", from.minor)
+        format!(
+            "etcd requires 3.{}.{oldest} or later before an upgrade to its next minor version",
+            from.minor
+        )
     } else {
         return;
     };
     let message = format!(
-        "the upgrade would replace etcd {old} by {new}, but {problem}: first upgrade to a release of Kubernetes whose spec.components.etcd meets that"
+        "the upgrade would replace etcd {old} with {new}, but {problem}: first upgrade to a KubernetesRelease whose spec.components.etcd meets this requirement"
     );
     findings.error(PreflightCheck::Etcd, object, message);
 }
@@ -67,7 +70,7 @@ fn unhealthy(words: &str) -> String {
         return "etcd raised the alarm NOSPACE: its database has reached its quota, and it rejects writes until the alarm is disarmed; compact and defragment it, then run `etcdctl alarm disarm` (https://etcd.io/docs/v3.6/op-guide/maintenance/#space-quota)".to_owned();
     }
     if words.contains("ALARM CORRUPT") {
-        return "etcd raised the alarm CORRUPT: its data is damaged, and snapshots of it are unreliable; restore it before the upgrade (https://etcd.io/docs/v3.6/op-guide/data_corruption/)".to_owned();
+        return "etcd raised the alarm CORRUPT: its data is damaged, and backups of it are unreliable; restore it before the upgrade (https://etcd.io/docs/v3.6/op-guide/data_corruption/)".to_owned();
     }
     if words.contains("NO LEADER") {
         return "etcd has no leader: too few members respond for a quorum; recover the other members before the upgrade".to_owned();
@@ -98,7 +101,7 @@ mod tests {
 
     #[rstest]
     #[case("ALARM NOSPACE", &["the alarm NOSPACE", "rejects writes until", "etcdctl alarm disarm"])]
-    #[case("ALARM CORRUPT", &["the alarm CORRUPT", "snapshots of it are unreliable"])]
+    #[case("ALARM CORRUPT", &["the alarm CORRUPT", "backups of it are unreliable"])]
     #[case("RAFT NO LEADER", &["no leader", "quorum"])]
     #[case("RANGE ERROR:context deadline exceeded", &["RANGE ERROR:context deadline exceeded", "its log"])]
     fn unhealthy_etcd_is_an_error_with_a_remedy(#[case] words: &str, #[case] parts: &[&str]) {
@@ -111,7 +114,7 @@ mod tests {
 
     #[rstest]
     #[case("3.5.24-0", "3.6.5-0", Some("3.5.26 or later"))]
-    #[case("3.5.26-0", "3.7.0-0", Some("next minor version"))]
+    #[case("3.5.26-0", "3.7.0-0", Some("one minor version at a time"))]
     #[case("3.6.11-0", "3.7.0-0", None)]
     #[case("v3.6.5", "v3.6.8", None)]
     fn unsupported_step_of_etcd_is_an_error(
@@ -155,6 +158,6 @@ mod tests {
             info.etcd.health = Observed::Unknown("no answer".into());
         }));
         assert_eq!(severity, PreflightSeverity::Unknown);
-        assert_contains(&message, &["cannot observe the health of its etcd", "no answer"]);
+        assert_contains(&message, &["cannot check the health of its etcd", "no answer"]);
     }
 }

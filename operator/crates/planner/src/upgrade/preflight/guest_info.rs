@@ -92,7 +92,12 @@ pub(super) fn control_planes<'a>(
                 found.push((name.as_str(), control_plane));
             }
             Some(_) => {
-                findings.unknown(check, object, what, "found no manifest of kube-apiserver in the guest");
+                findings.unknown(
+                    check,
+                    object,
+                    what,
+                    "the guest has no static pod manifest for kube-apiserver",
+                );
             }
             None => {}
         }

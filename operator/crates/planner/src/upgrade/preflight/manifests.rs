@@ -32,7 +32,7 @@ pub(super) fn unedited(input: &PreflightInput, findings: &mut Findings) {
             .filter(|(pod, edits)| !edits.is_empty() && is_rewritten(pod))
         {
             let message = format!(
-                "unlike what kubeadm writes, /etc/kubernetes/manifests/{pod}.yaml {}: put what you need into the spec of the DevCluster, then add Manifests to spec.skipPreflight of the ClusterUpgrade",
+                "/etc/kubernetes/manifests/{pod}.yaml {}: this differs from what kubeadm writes, and the upgrade would overwrite it; move the changes that you need into the spec of the DevCluster, then add Manifests to spec.skipPreflight of the ClusterUpgrade",
                 edits.join(", ")
             );
             // The manifest of etcd can be from an older kubeadm, which has other arguments.

@@ -107,7 +107,7 @@ impl Findings {
 
     /// Adds a finding for a failed observation of `what`.
     fn unknown(&mut self, check: PreflightCheck, object: impl Into<String>, what: &str, why: &str) {
-        let message = format!("cannot observe {what}: {why}; the check is repeated later");
+        let message = format!("cannot check {what}: {why}; the check is repeated later");
         self.add(check, object.into(), PreflightSeverity::Unknown, message);
     }
 

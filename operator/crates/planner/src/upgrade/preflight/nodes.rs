@@ -76,7 +76,7 @@ pub(super) fn control_plane_pods(input: &PreflightInput, findings: &mut Findings
                     pod.problem.as_ref().map(|problem| format!("{problem}; ")).unwrap_or_default()
                 ),
                 None => format!(
-                    "the pod does not exist, expected {component} on control plane {machine}: see /etc/kubernetes/manifests and the kubelet's log there"
+                    "the {component} pod does not exist on control plane node {machine}: check /etc/kubernetes/manifests and the kubelet's log on that node"
                 ),
             };
             findings.error(check, format!("Pod kube-system/{name}"), message);
@@ -175,6 +175,6 @@ mod tests {
             ]
         );
         assert_contains(&found[0].message, &["not Ready", "kubectl logs -n kube-system etcd-demo-cp-0"]);
-        assert_contains(&found[1].message, &["the pod does not exist", "/etc/kubernetes/manifests"]);
+        assert_contains(&found[1].message, &["pod does not exist", "/etc/kubernetes/manifests"]);
     }
 }

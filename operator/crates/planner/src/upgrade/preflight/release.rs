@@ -12,8 +12,9 @@ pub(super) fn release(input: &PreflightInput, findings: &mut Findings) {
         None | Some(ReleaseAvailability::Present) => {}
         Some(ReleaseAvailability::NotFound(others)) => {
             let others = if others.is_empty() { "none".to_owned() } else { others.join(", ") };
-            let message =
-                format!("the release does not exist, found: {others}; create it, or choose one of these");
+            let message = format!(
+                "the release does not exist (available: {others}): create it, or choose an available one"
+            );
             findings.error(check, object, message);
         }
         Some(ReleaseAvailability::Incomplete(why)) => {
@@ -52,7 +53,7 @@ mod tests {
         let (severity, object, message) = found(&["v1.35.4", "v1.35.5"]);
         assert_eq!((severity, object.as_str()), (PreflightSeverity::Error, "KubernetesRelease v1.36.3"));
         assert_contains(&message, &["v1.35.4, v1.35.5", "create it"]);
-        assert_contains(&found(&[]).2, &["does not exist, found: none"]);
+        assert_contains(&found(&[]).2, &["does not exist (available: none)"]);
     }
 
     #[test]

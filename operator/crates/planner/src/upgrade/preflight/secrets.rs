@@ -10,7 +10,7 @@ pub(super) fn writable(input: &PreflightInput, findings: &mut Findings) {
         findings.known(check, cluster, "whether its Secrets can be updated", &input.refused_secrets);
     for RefusedSecret { namespace, name, answer } in refused.into_iter().flatten() {
         let message = format!(
-            "the change of the encryption has to update every Secret, but {answer}; allow updates that change nothing, or delete the Secret"
+            "changing the encryption requires an update of every Secret, but {answer}; allow no-op updates of this Secret, or delete it"
         );
         findings.error(check, format!("Secret {namespace}/{name}"), message);
     }
@@ -34,6 +34,6 @@ mod tests {
         let input = PreflightInput { refused_secrets: Observed::Known(vec![refused]), ..healthy_cluster() };
         let (severity, object, message) = single_finding(&input);
         assert_eq!((severity, object.as_str()), (PreflightSeverity::Error, "Secret shop/sealed"));
-        assert_contains(&message, &["policy seal denies it", "allow updates"]);
+        assert_contains(&message, &["policy seal denies it", "allow no-op updates"]);
     }
 }

@@ -31,7 +31,7 @@ pub(super) fn skew(input: &PreflightInput, findings: &mut Findings) {
         let object = format!("Node {}", node.name);
         let Some(kubelet) = Version::parse(&node.kubelet) else {
             let message = format!(
-                "cannot parse the kubelet's version: found {:?}, expected for example v1.35.4; check the kubelet",
+                "invalid kubelet version {:?}: expected a version such as v1.35.4; check the kubelet",
                 node.kubelet
             );
             findings.error(check, object, message);
@@ -40,7 +40,7 @@ pub(super) fn skew(input: &PreflightInput, findings: &mut Findings) {
         let now = from.and_then(|from| kubelet_skew(kubelet, *from));
         let then = kubelet_skew(kubelet, input.to).filter(|_| kubelet <= input.to);
         if let Some(wrong) = now {
-            let message = format!("{wrong}: install a compliant kubelet before the upgrade");
+            let message = format!("{wrong}: install a supported kubelet version before the upgrade");
             findings.error(check, object, message);
         } else if let Some(wrong) = then {
             let how = match &node.held_by {
@@ -105,7 +105,7 @@ mod tests {
     #[case("v1.32.9", &["after the control plane's upgrade to v1.36.3", "kubelet v1.32.9", "upgrade the node first"])]
     #[case("v1.31.0", &["more than 3 minor versions older than the API server's 1.35"])]
     #[case("v1.36.0", &["newer than the API server's 1.35"])]
-    #[case("garbage", &["\"garbage\"", "expected for example v1.35.4"])]
+    #[case("garbage", &["\"garbage\"", "expected a version such as v1.35.4"])]
     fn kubelets_comply_before_and_after_control_plane_upgrade(#[case] kubelet: &str, #[case] parts: &[&str]) {
         let mut input = healthy_cluster();
         if let Observed::Known(nodes) = &mut input.nodes {
