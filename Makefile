@@ -1,6 +1,6 @@
 # Commands for users and developers. `make help` lists them.
 #
-# All commands of the group "Use Seedbed" take INSTANCE=name, so that one machine can run several seed clusters. docs/guides/instances.md explains
+# All commands of the group "Use Seedbed" take INSTANCE=name, so that one computer can run several seed clusters. docs/guides/instances.md explains
 # the other variables.
 
 SHELL := /bin/bash
@@ -60,24 +60,24 @@ up: cli ## Start a seed cluster and create the sample cluster (MACHINES=kvm|cont
 	@$(ON_INTERRUPT); $(SEEDBED) --instance $(INSTANCE) up $(UP_FLAGS)
 
 .PHONY: down
-down: cli ## Delete all clusters and everything that `make up` started (FORCE=1: without the operator)
+down: cli ## Delete all clusters and everything that `make up` started (FORCE=1: do not wait for the operator)
 	@$(SEEDBED) --instance $(INSTANCE) down $(if $(call enabled,FORCE),--force)
 
 .PHONY: stop
-stop: cli ## Shut all machines down, stop the seed cluster, and keep their data (FORCE=1: cut the power)
+stop: cli ## Shut down all nodes and stop the seed cluster, keeping all data (FORCE=1: power the nodes off at once)
 	@$(SEEDBED) --instance $(INSTANCE) stop $(if $(call enabled,FORCE),--force)
 
 .PHONY: start
-start: cli ## Start them again, after `make stop` or a reboot
+start: cli ## Start the seed cluster and all nodes again after `make stop` or a reboot
 	@$(SEEDBED) --instance $(INSTANCE) start
 
 .PHONY: shell
-shell: cli ## Open a shell in which kubectl, virsh and curl reach all clusters
+shell: cli ## Open a shell in which kubectl, virsh and curl can reach all clusters
 	@$(SEEDBED) --instance $(INSTANCE) shell
 
 export CMD
 .PHONY: run
-run: cli ## Run one command in that environment (CMD='kubectl get nodes')
+run: cli ## Run one command in the environment of `make shell` (CMD='kubectl get nodes')
 	@if [ -z "$$CMD" ]; then echo "usage: make run CMD='kubectl get nodes'" >&2; exit 2; fi
 	@$(SEEDBED) --instance $(INSTANCE) run "$$CMD"
 
@@ -86,7 +86,7 @@ status: cli ## Show the running processes and the state of the clusters
 	@$(SEEDBED) --instance $(INSTANCE) status
 
 .PHONY: clean-cache
-clean-cache: ## Delete the cache of built binaries and images
+clean-cache: ## Delete the cache of downloaded and built binaries and images
 	@hack/clean-cache
 
 .PHONY: dist
@@ -96,15 +96,15 @@ dist: ## Build the .deb, the tarball and the packed release in target/dist (DIST
 ##@ Test changes
 
 .PHONY: check
-check: ## Run the lints, and all tests that need neither root nor a cluster (five minutes once built)
+check: ## Run the linters and all tests that need neither root nor a cluster (about 5 minutes after the build)
 	@hack/test --check
 
 .PHONY: test
-test: ## Run all checks and tests of CI (about 25 minutes once built)
+test: ## Run all checks and tests that CI runs (about 25 minutes after the build)
 	@hack/test
 
 .PHONY: e2e
-e2e: ## Run the slow tests, for hours (SUITES='simulation containers commands snapshots team install fresh takeover emulated')
+e2e: ## Run the end-to-end tests, which take hours (SUITES='simulation containers commands snapshots team install fresh takeover emulated')
 	@hack/e2e $(SUITES)
 
 .PHONY: e2e-upgrade
@@ -139,7 +139,7 @@ simulator: compilers
 	@cargo build $(IN_SIM) --bin seedbed-sim --tests
 
 .PHONY: simulation-test
-simulation-test: compilers ## Run the simulation's scenarios: crash matrix, upgrade matrix, regressions (QUICK=1: samples of the matrices)
+simulation-test: compilers ## Run the simulation's scenarios: crash matrix, upgrade matrix, regressions (QUICK=1: only a sample of each matrix)
 	@cargo test $(IN_SIM) --no-fail-fast --tests $(if $(call enabled,QUICK),,-- --include-ignored)
 
 .PHONY: mutation-test
@@ -163,19 +163,20 @@ generate: compilers ## Update the generated CRDs, reference pages and charts
 	@cargo run --quiet --locked --package seedbed-crds --bin docgen
 	@cargo run --quiet --locked --package seedbed-kubeadm --example timing_profiles
 	@hack/charts
+	@SEEDBED_GENERATE=1 cargo test --quiet --locked --package seedbed-cli --bin kubectl-seedbed args::reference >/dev/null
 
 ##@ Measure
 
 .PHONY: bench-create
-bench-create: build-packages ## Compare creating a cluster with doing the same by hand
+bench-create: build-packages ## Measure how long creating a cluster takes, with Seedbed and by hand
 	@hack/bench-create
 
 .PHONY: bench-upgrade
-bench-upgrade: build-packages ## Compare an upgrade and its rollback with doing the same by hand (NEXT=v1.36.3)
+bench-upgrade: build-packages ## Measure how long an upgrade and its rollback take, with Seedbed and by hand (NEXT=v1.36.3)
 	@hack/bench-upgrade
 
 .PHONY: bench-snapshot
-bench-snapshot: build-packages ## Compare a snapshot, a restore, a clone and waking with creating the sample (run it as root)
+bench-snapshot: build-packages ## Measure how long a snapshot, a restore, a clone and a wake-up take, compared with a new cluster (run it as root)
 	@cargo build --quiet --locked --package seedbed-cli --package seedbed-operator
 	@tests/snapshots --bench
 

@@ -2,17 +2,20 @@
 
 mod clusters;
 mod durations;
+mod examples;
 mod habits;
 mod images;
 mod names;
 mod provide;
+#[cfg(test)]
+mod reference;
 mod snapshots;
 mod team;
 
 use std::{ffi::OsString, path::PathBuf};
 
 use clap::{
-    Args, CommandFactory as _, Parser, Subcommand,
+    Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
     error::{ContextKind, ContextValue, ErrorKind},
 };
 use clap_complete::Shell;
@@ -29,11 +32,14 @@ pub(crate) use self::provide::Artifact;
 pub(crate) use self::snapshots::{CloneArgs, SnapshotCommand};
 pub(crate) use self::team::{GitOpsCommand, HostCommand, ListFormat, ReleaseCommand, SetupArgs, branch_name};
 
-/// Create Kubernetes clusters from virtual machines or containers on this machine.
+/// The heading of the flags that all commands have.
+const GLOBAL: &str = "Global options";
+
+/// Create and manage Kubernetes clusters whose nodes are virtual machines or containers.
 #[derive(Debug, Parser)]
-#[command(name = "kubectl-seedbed", bin_name = "kubectl seedbed", version)]
+#[command(name = "kubectl-seedbed", bin_name = "kubectl seedbed", version, max_term_width = 120)]
 #[command(
-    after_help = "Exit codes: 0 for success, 1 for a failure, 2 for wrong arguments. `run` and `node shell` pass on that of their program."
+    after_help = "The exit code is 0 for success, 1 for a failure, and 2 for invalid arguments. `run` and `node shell` exit with the code of the command that they run."
 )]
 pub(crate) struct Cli {
     #[command(flatten)]
@@ -45,29 +51,36 @@ pub(crate) struct Cli {
 /// The flags that select an instance or another seed cluster.
 #[derive(Debug, Args)]
 pub(crate) struct Target {
-    /// Name of the instance. Each instance has its own seed, network, machines and directory. Default: the
-    /// instance whose kubeconfig is in `KUBECONFIG`, else `default`.
-    #[arg(long, env = "SEEDBED_INSTANCE", global = true, display_order = 100)]
+    /// The instance to use. An instance is everything that one `up` starts: a seed cluster with its own network, nodes and
+    /// directory. Default: the instance whose kubeconfig is in `KUBECONFIG`, otherwise `default`.
+    #[arg(long, env = "SEEDBED_INSTANCE", global = true, help_heading = GLOBAL, display_order = 100)]
     pub(crate) instance: Option<String>,
-    /// The kubeconfig of a seed cluster, instead of an instance. For `up`, the file that gets the contexts.
-    #[arg(long, global = true, value_name = "FILE", display_order = 101)]
+    /// Use the seed cluster in this kubeconfig file instead of an instance. For `up`, this is the file to which the contexts
+    /// are added.
+    #[arg(long, global = true, help_heading = GLOBAL, value_name = "FILE", display_order = 101)]
     pub(crate) kubeconfig: Option<PathBuf>,
-    /// The context of a seed cluster, instead of an instance. Default if no instance exists: the current context.
-    #[arg(long, global = true, display_order = 102)]
+    /// Use the seed cluster of this kubeconfig context instead of an instance. If no instance exists, the default is the
+    /// current context.
+    #[arg(long, global = true, help_heading = GLOBAL, display_order = 102)]
     pub(crate) context: Option<String>,
-    /// The namespace in the seed cluster. Default: that of the context for a named object, and all for lists.
-    #[arg(long, short, global = true, display_order = 103)]
+    /// The namespace in the seed cluster. Default: the context's namespace, or all namespaces for commands that list objects.
+    #[arg(long, short, global = true, help_heading = GLOBAL, display_order = 103)]
     pub(crate) namespace: Option<String>,
 }
 
 impl Cli {
+    /// Returns all commands and flags, with the examples in their help.
+    fn definition() -> clap::Command {
+        examples::add(Self::command(), "")
+    }
+
     /// Parses the arguments of this process. Exits if they are invalid.
     pub(crate) fn from_arguments() -> Self {
         let arguments: Vec<_> = std::env::args_os().collect();
         let cli = Self::try_parse_with_tips(&arguments).unwrap_or_else(|error| error.exit());
         if let Some(flag) = cli.flag_without_effect() {
             let message = format!(
-                "{flag} has no effect on this command; --instance selects an instance on this machine"
+                "{flag} has no effect on this command; use --instance to select an instance on this computer"
             );
             Self::command().error(ErrorKind::ArgumentConflict, message).exit();
         }
@@ -75,7 +88,8 @@ impl Cli {
     }
 
     fn try_parse_with_tips(arguments: &[impl Into<OsString> + Clone]) -> Result<Self, clap::Error> {
-        Self::try_parse_from(arguments.iter().cloned()).map_err(|mut error| {
+        let matches = Self::definition().try_get_matches_from(arguments.iter().cloned());
+        matches.and_then(|matches| Self::from_arg_matches(&matches)).map_err(|mut error| {
             let words: Vec<_> =
                 arguments.iter().map(|word| word.clone().into().to_string_lossy().into_owned()).collect();
             if let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidSubcommand)
@@ -138,102 +152,115 @@ impl Command {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Start a seed and create the sample cluster once. Skips steps that are already done.
+    /// Start Seedbed on this computer and create a sample cluster.
+    ///
+    /// The command installs missing packages, downloads Kubernetes, and starts an instance: a seed cluster that runs as
+    /// local processes, with the operator, libvirt and a registry. It creates the sample cluster `demo` only once. You can
+    /// run the command again at any time, because it skips the steps that are already done.
     Up(UpArgs),
-    /// Shut the machines down, workers first, and stop the instance. All data is kept.
+    /// Shut down all clusters and stop the instance, keeping all data.
+    ///
+    /// Worker nodes shut down before control plane nodes. Use `start` to bring everything back.
     Stop {
-        /// Cut the power of the machines instead.
+        /// Power the nodes off at once instead of shutting them down gracefully.
         #[arg(long)]
         force: bool,
     },
-    /// Start the instance and its clusters again, after `stop` or a reboot of this machine.
+    /// Start the instance and its clusters again after `stop` or a reboot.
     ///
-    /// If systemd runs this machine, the service `seedbed-NAME` does this at each boot.
+    /// If your computer uses systemd, the service `seedbed-NAME` does this at every boot. NAME is the name of the instance.
     Start,
-    /// Delete the clusters and remove the instance from this machine.
+    /// Delete all clusters and snapshots, and remove the instance from this computer.
     Down(DownArgs),
-    /// Check whether this machine can run an instance, and show what to do if it cannot.
+    /// Check whether this computer can run Seedbed, and show how to fix problems.
     Doctor(HostArgs),
-    /// Open a shell in which kubectl, virsh and curl reach the seed and all clusters.
+    /// Open a shell in which kubectl, virsh and curl can reach all clusters of the instance.
     Shell,
-    /// Run a command in the same environment as `shell`.
+    /// Run one command in the environment of `kubectl seedbed shell`.
     Run {
-        /// A program with its arguments, or a single string that a shell runs.
+        /// The command and its arguments, or a single string that is passed to a shell.
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
         command: Vec<String>,
     },
     /// Show the processes and clusters of the instance.
     Status,
-    /// Add a context for each cluster to your kubeconfig, and remove those of deleted clusters.
+    /// Add a context for each cluster to your kubeconfig, and remove the contexts of deleted clusters.
     Contexts(ContextsArgs),
-    /// List objects in the clusters that nothing acts on, such as an Ingress without a controller.
+    /// Find objects that have no effect in a cluster, such as an Ingress without an ingress controller.
     ///
-    /// Also warns about each cluster that Argo CD or Flux would delete without a snapshot. A warning does not change the exit code.
+    /// The command also warns about each cluster that Argo CD or Flux could delete without a snapshot. A warning does not
+    /// change the exit code.
     Check(CheckArgs),
-    /// Allow an upgrade with `approval: Manual` to pass its point of no return.
+    /// Approve an upgrade that is waiting for manual approval.
     ///
-    /// Sets `spec.approved` of the `ClusterUpgrade`. If the operator created the upgrade because `spec.version` of
-    /// a `DevCluster` changed, the command changes nothing and shows the field of the `DevCluster` to set. That
-    /// object can be in a Git repository, from which Argo CD would revert the change.
+    /// An upgrade with `approval: Manual` waits before its point of no return, after which it cannot be rolled back. This
+    /// command lets it continue by setting `spec.approved` of the `ClusterUpgrade`.
+    ///
+    /// If the operator created the upgrade because `spec.version` of a `DevCluster` changed, the command changes nothing and
+    /// tells you which field of the `DevCluster` to set. The reason is that the `DevCluster` may be stored in Git, and Argo
+    /// CD would revert a direct change.
     Approve(ApproveArgs),
     /// Create, inspect, clone, hibernate and delete clusters.
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Plan, start and cancel upgrades.
+    /// Plan, start and cancel Kubernetes upgrades.
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
     /// Take snapshots of whole clusters, restore them, and move them to other instances.
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// Open a shell on a node, read its logs, or halt, kill, suspend or isolate it.
+    /// Open a shell on a node, read its logs, or simulate a node failure.
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Use images that are not in a public registry.
+    /// Load your own container images onto the nodes.
     #[command(subcommand)]
     Image(ImageCommand),
-    /// Provide the images of add-ons to nodes that cannot pull them.
+    /// Load add-on images for nodes that cannot pull them from the internet.
     #[command(subcommand)]
     Addon(AddonCommand),
-    /// Keep clusters and their applications in Git, for Argo CD.
+    /// Manage clusters and their applications in Git, with Argo CD.
     #[command(subcommand)]
     Gitops(GitOpsCommand),
-    /// Make this machine a host of a seed cluster that runs elsewhere.
+    /// Set up this computer to run nodes for a seed cluster that runs elsewhere.
     #[command(subcommand)]
     Host(HostCommand),
-    /// Provide versions of Kubernetes to an instance, or to a seed cluster that runs elsewhere.
+    /// Download, build and serve the Kubernetes versions that clusters can use.
     #[command(subcommand)]
     Release(ReleaseCommand),
-    /// Trust the certificates of the clusters' ingresses, so that browsers open their sites.
+    /// Make this computer and its browsers trust the HTTPS certificates of the clusters' Ingresses.
     Trust(TrustArgs),
-    /// Collect states and logs in one file, without Secrets, for somebody who helps you.
+    /// Collect objects and logs in an archive that you can attach to a bug report.
+    ///
+    /// The archive contains no Secrets. It does contain names, addresses and logs, so review it before you share it.
     SupportBundle {
-        /// The cluster whose nodes and pods are read. Default: all.
+        /// The cluster whose nodes and pods are included. Default: all clusters.
         #[arg(value_name = "CLUSTER", value_parser = names::cluster)]
         cluster: Option<String>,
-        /// The file, which must not exist. Default: seedbed-support-TIME.tar.
+        /// The file to write, which must not exist yet. Default: seedbed-support-TIME.tar.
         #[arg(long)]
         file: Option<PathBuf>,
     },
     /// Print the versions of this plugin, the instance, the operator and the seed cluster.
     Version(VersionArgs),
-    /// Get a release, programs, images or a chart, and print their folder in the cache. The scripts of a checkout use it.
+    /// Download or build a release, binaries, images or a chart, and print its directory in the cache. The repository's
+    /// scripts use it.
     #[command(hide = true, subcommand)]
     Provide(Artifact),
     /// Run the instance's supervisor. `up` starts it.
     #[command(hide = true)]
     Supervise,
-    /// Make the names of clusters resolve on this machine. The supervisor starts it.
+    /// Make the names of clusters resolve on this computer. The supervisor starts it.
     #[command(hide = true)]
     PublishNames,
-    /// Publish the ports of clusters on this machine. The supervisor starts it.
+    /// Publish the ports of clusters on this computer. The supervisor starts it.
     #[command(hide = true)]
     PublishPorts,
     /// Let machines read the instance's registry. The supervisor starts it.
     #[command(hide = true)]
     ServeRegistry,
-    /// Print a script with which a shell completes `kubectl-seedbed`.
+    /// Print a shell completion script for `kubectl-seedbed`.
     Completion {
-        /// The shell.
+        /// The shell for which to print the script.
         shell: Shell,
     },
     /// Print the completions of the last word, for kubectl.
@@ -248,7 +275,8 @@ pub(crate) enum Command {
 pub(crate) enum AddonCommand {
     /// Download or build the images of add-ons, and make them available to all clusters of the instance.
     Load {
-        /// `flannel`, `kube-network-policies`, `local-path-provisioner`, `metallb`, `metrics-server` or `traefik`.
+        /// The add-ons to load: `flannel`, `kube-network-policies`, `local-path-provisioner`, `metallb`, `metrics-server` or
+        /// `traefik`.
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
     },
@@ -256,19 +284,19 @@ pub(crate) enum AddonCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct ContextsArgs {
-    /// Remove all contexts of this seed cluster instead.
+    /// Remove the contexts of the seed cluster and all its clusters instead of adding them.
     #[arg(long)]
     pub(crate) remove: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct HostArgs {
-    /// The libvirt to use: `system` (this machine's), `namespace` (one for the instance) or `none` (a
-    /// simulated host without virtual machines). Default: `namespace`.
+    /// Which libvirt runs the nodes: `namespace` (a private libvirt for the instance), `system` (the one that is installed
+    /// on this computer) or `none` (a simulated host without real nodes). Default: `namespace`.
     #[arg(long, env = "SEEDBED_LIBVIRT", value_name = "MODE")]
     pub(crate) libvirt: Option<LibvirtMode>,
-    /// The machine type of clusters: `kvm`, `container` or `emulated`. Default: `kvm` if it works, else
-    /// `container`.
+    /// What nodes run as: `kvm` (virtual machines), `container` (system containers) or `emulated` (slow virtual machines
+    /// that do not need KVM). Default: `kvm` if it works, otherwise `container`.
     #[arg(long, env = "SEEDBED_MACHINES", value_name = "TYPE")]
     pub(crate) machines: Option<MachineType>,
 }
@@ -278,8 +306,8 @@ pub(crate) struct HostArgs {
 pub(crate) struct UpArgs {
     #[command(flatten)]
     pub(crate) host: HostArgs,
-    /// The file or URL of a packed release, which `make dist` writes. The sample cluster gets its version, and
-    /// nothing has to be built.
+    /// Install Kubernetes from a packed release, an archive that `make dist` creates, so that nothing has to be built. The
+    /// sample cluster uses the version in the archive.
     #[arg(
         long,
         env = "SEEDBED_PACK",
@@ -288,54 +316,58 @@ pub(crate) struct UpArgs {
         conflicts_with = "no_release"
     )]
     pub(crate) pack: Option<String>,
-    /// A Kubernetes version that clusters can use (may be repeated). The sample cluster gets the first. Default: the
-    /// version that this release of Seedbed was tested with.
+    /// A Kubernetes version to install for clusters (may be repeated). The sample cluster uses the first one. Default: the
+    /// version that this Seedbed version was tested with.
     #[arg(long = "release", value_name = "VERSION", env = "SEEDBED_RELEASES", value_delimiter = ' ')]
     pub(crate) releases: Vec<String>,
-    /// A Kubernetes version whose container images are added to the guest images of the other releases, so
-    /// that an upgrade to it does not import them (may be repeated). Default: none.
+    /// Add the container images of this Kubernetes version to the guest images of the other versions, so that an upgrade to
+    /// this version does not have to import them (may be repeated). Default: none.
     #[arg(long = "preload-images", value_name = "VERSION", env = "SEEDBED_PRELOAD", value_delimiter = ' ')]
     pub(crate) preloaded_releases: Vec<String>,
-    /// Get no release. The seed starts, but cannot create clusters.
+    /// Do not install a Kubernetes version for clusters. The seed cluster starts, but cannot create clusters yet. Requires
+    /// --no-sample.
     #[arg(long, conflicts_with = "releases", requires = "no_sample")]
     pub(crate) no_release: bool,
     /// Do not create the sample cluster.
     #[arg(long)]
     pub(crate) no_sample: bool,
-    /// Do not get and load the images of add-ons. Clusters then have neither load balancers nor volumes.
+    /// Do not download and load the add-on images. Clusters then have no load balancers and no volumes.
     #[arg(long)]
     pub(crate) no_addons: bool,
-    /// Do not start the operator.
+    /// Do not start the operator. Requires --no-sample.
     #[arg(long, requires = "no_sample")]
     pub(crate) no_operator: bool,
-    /// The path of the operator's program. Default: the one that was installed with this program.
+    /// The path of the operator binary. Default: the binary that was installed with this plugin.
     #[arg(long, value_name = "PATH", conflicts_with = "no_operator")]
     pub(crate) operator_binary: Option<PathBuf>,
-    /// Add the contexts of the clusters to your kubeconfig. Default: ask on a terminal, if the instance is new.
+    /// Add the contexts of the clusters to your kubeconfig. By default, the command asks you when it creates a new
+    /// instance from a terminal.
     #[arg(long)]
     pub(crate) contexts: bool,
-    /// Do not ask, and do not add them.
+    /// Do not add contexts to your kubeconfig, and do not ask.
     #[arg(long, conflicts_with = "contexts")]
     pub(crate) no_contexts: bool,
-    /// The file that gets the names of nodes and Ingresses; empty for none. Default: /etc/hosts, unless this machine
-    /// uses systemd-resolved.
+    /// The hosts file to which the DNS names of nodes and Ingresses are written. An empty value turns this off. Default:
+    /// /etc/hosts, unless this computer uses systemd-resolved.
     #[arg(long, env = "SEEDBED_HOSTS_FILE", value_name = "FILE")]
     pub(crate) hosts_file: Option<String>,
-    /// Run Argo CD, which takes the clusters from this Git repository; see `gitops init`. No sample cluster is created. Default: the
-    /// repository that the instance follows.
+    /// Run Argo CD, and create the clusters that this Git repository defines instead of the sample cluster; see `gitops
+    /// init`. Without a value, the flag selects the current directory. Default: the repository that the instance already
+    /// follows.
     #[arg(long, value_name = "DIR_OR_URL", num_args = 0..=1, default_missing_value = ".", conflicts_with = "no_operator")]
     pub(crate) gitops: Option<String>,
-    /// The branch that Argo CD follows from now on. It deletes the clusters that this branch lacks. Default: the branch that the instance
-    /// follows; at first, the one that is checked out in the directory, or the default branch at the URL.
+    /// The branch that Argo CD follows from now on. Argo CD deletes the clusters that are not on this branch. Default: the
+    /// branch that the instance already follows. The first time, it is the branch that is checked out in the directory, or
+    /// the default branch at the URL.
     #[arg(long, value_name = "NAME", value_parser = branch_name, conflicts_with_all = ["no_gitops", "no_operator"])]
     pub(crate) gitops_branch: Option<String>,
-    /// Remove Argo CD. The clusters stay.
+    /// Remove Argo CD from the instance. The clusters are kept.
     #[arg(long, conflicts_with = "gitops")]
     pub(crate) no_gitops: bool,
-    /// Run Prometheus with Seedbed's alerts, and Grafana with its dashboards. Default: if the instance has them.
+    /// Run Prometheus with Seedbed's alerts, and Grafana with its dashboards. The instance remembers this setting.
     #[arg(long)]
     pub(crate) monitoring: bool,
-    /// Stop them.
+    /// Stop Prometheus and Grafana.
     #[arg(long, conflicts_with = "monitoring")]
     pub(crate) no_monitoring: bool,
     /// Print every step and every change of a condition.
@@ -350,7 +382,7 @@ pub(crate) struct VersionArgs {
     /// Print only the version of this plugin.
     #[arg(long)]
     pub(crate) client: bool,
-    /// Print them as an object.
+    /// Print the versions in this format.
     #[arg(long, short, value_name = "FORMAT")]
     pub(crate) output: Option<ListFormat>,
 }
@@ -364,32 +396,31 @@ pub(crate) struct ApproveArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
-    /// Name of the `DevCluster`. Default: all clusters.
+    /// The cluster to check. Default: all clusters.
     #[arg(value_name = "CLUSTER", value_parser = names::cluster)]
     pub(crate) name: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct TrustArgs {
-    /// Stop trusting them.
+    /// Stop trusting the certificates.
     #[arg(long)]
     pub(crate) undo: bool,
-    /// Do not ask before the change.
+    /// Do not ask for confirmation.
     #[arg(long, short)]
     pub(crate) yes: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct DownArgs {
-    /// Remove everything that provably belongs to the instance, without waiting for the operator to delete
-    /// the clusters.
+    /// Do not wait for the operator to delete the clusters. Directly remove everything that is known to belong to the instance.
     #[arg(long)]
     pub(crate) force: bool,
-    /// Do not ask before deleting snapshots. Without a terminal, the command never asks.
+    /// Do not ask for confirmation before deleting snapshots. Without a terminal, the command never asks.
     #[arg(long, short)]
     pub(crate) yes: bool,
-    /// How long to wait for the operator to delete the clusters, such as 90s or 5m. A number without a unit means minutes. With 0,
-    /// the command only requests that, and fails while a cluster exists.
+    /// How long to wait for the operator to delete the clusters, such as 90s or 5m. A number without a unit means minutes.
+    /// With 0, the command only requests the deletion, and fails if a cluster still exists.
     #[arg(long, value_name = "DURATION", default_value = "10m", allow_hyphen_values = true)]
     pub(crate) timeout: Timeout,
 }

@@ -17,56 +17,68 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Create a cluster, wait for it, and select its context.
+    /// Create a cluster, wait until it is ready, and switch kubectl to its context.
     Create(CreateArgs),
     /// List the clusters.
     #[command(visible_aliases = ["ls", "get"])]
     List(ListArgs),
-    /// Show a cluster with its pools, machines and upgrades, and what is wrong with it.
+    /// Show a cluster with its node pools, machines and upgrades, and explain any problems.
     Describe {
-        /// Name of the `DevCluster`.
+        /// Name of the cluster.
         #[arg(value_name = "CLUSTER", value_parser = names::cluster)]
         name: String,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Delete clusters with their pools and their data. Their snapshots stay.
+    /// Delete clusters with their node pools and all their data. Their snapshots are kept.
     #[command(visible_alias = "rm")]
     Delete(DeleteArgs),
-    /// Print the kubeconfig of a cluster's administrator.
+    /// Print the admin kubeconfig of a cluster.
     Kubeconfig {
-        /// Name of the `DevCluster`.
+        /// Name of the cluster.
         #[arg(value_name = "CLUSTER", value_parser = names::cluster)]
         name: String,
     },
-    /// Print the audit log of a cluster with `spec.apiServer.audit`: one event in JSON on each line, from all control planes.
+    /// Print the API server audit log of a cluster.
+    ///
+    /// The cluster must have `spec.apiServer.audit` set. The command merges the logs of all control plane nodes, and prints
+    /// one JSON event per line.
     AuditLog {
-        /// Name of the `DevCluster`.
+        /// Name of the cluster.
         #[arg(value_name = "CLUSTER", value_parser = names::cluster)]
         name: String,
-        /// The number of events.
+        /// The number of most recent events to print.
         #[arg(long, default_value_t = 200, value_name = "COUNT")]
         tail: usize,
     },
-    /// Publish `spec.ports` of a cluster on this computer until you interrupt the command. An instance does not need it.
+    /// Forward the ports in a cluster's `spec.ports` from this computer until you press Ctrl-C.
+    ///
+    /// You need this command only with a seed cluster that runs elsewhere. An instance publishes the ports of its clusters
+    /// automatically.
     Forward {
-        /// Name of the `DevCluster`.
+        /// Name of the cluster.
         #[arg(value_name = "CLUSTER", value_parser = names::cluster)]
         name: String,
     },
-    /// Create a copy of a cluster, with its workloads and volumes, in a network of its own.
+    /// Create a copy of a cluster or snapshot, including its workloads and volumes.
+    ///
+    /// The copy has its own network, so it can run at the same time as the original.
     Clone(CloneArgs),
-    /// Shut a cluster down, workers first. It keeps its data, and other clusters can use its memory.
+    /// Shut down a cluster to free its memory, keeping its data.
+    ///
+    /// Worker nodes shut down before control plane nodes. Use `cluster wake` to start the cluster again.
     #[command(visible_alias = "stop")]
     Hibernate(ClustersArgs),
-    /// Start a hibernated cluster. If a schedule has shut it down, it runs until the schedule starts again.
+    /// Start a hibernated cluster.
+    ///
+    /// If a hibernation schedule shut the cluster down, the cluster runs until the next scheduled hibernation.
     #[command(visible_alias = "start")]
     Wake(ClustersArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ClusterArgs {
-    /// Name of the `DevCluster`.
+    /// Name of the cluster.
     #[arg(value_name = "CLUSTER", value_parser = names::cluster)]
     pub(crate) name: String,
     #[command(flatten)]
@@ -75,10 +87,10 @@ pub(crate) struct ClusterArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ClustersArgs {
-    /// Names of the `DevCluster` objects.
+    /// Names of the clusters.
     #[arg(value_name = "CLUSTER", value_parser = names::cluster, required_unless_present = "all")]
     pub(crate) names: Vec<String>,
-    /// All clusters in the namespace.
+    /// Select all clusters in the namespace.
     #[arg(long, short, conflicts_with = "names")]
     pub(crate) all: bool,
     #[command(flatten)]
@@ -89,88 +101,93 @@ pub(crate) struct ClustersArgs {
 pub(crate) struct DeleteArgs {
     #[command(flatten)]
     pub(crate) clusters: ClustersArgs,
-    /// Succeed also if a cluster does not exist.
+    /// Do not fail if a cluster does not exist.
     #[arg(long)]
     pub(crate) ignore_not_found: bool,
-    /// Do not ask first.
+    /// Do not ask for confirmation.
     #[arg(long, short)]
     pub(crate) yes: bool,
 }
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct ListArgs {
-    /// Print the objects, their names, or a table with more columns.
+    /// The output format. `wide` prints a table with more columns.
     #[arg(long = "output", short = 'o', value_name = "FORMAT")]
     pub(crate) view: Option<View>,
-    /// List all namespaces, also if --namespace names one. That is the default without it.
+    /// List objects in all namespaces, even if --namespace is set. This is the default without --namespace.
     #[arg(long, short = 'A')]
     pub(crate) all_namespaces: bool,
-    /// Leave out the headings of the table.
+    /// Do not print the column headers.
     #[arg(long)]
     pub(crate) no_headers: bool,
 }
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct OutputArgs {
-    /// Print the objects instead.
+    /// Print the objects in this format instead of the usual output.
     #[arg(long = "output", short = 'o', value_name = "FORMAT")]
     pub(crate) format: Option<Format>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct CreateArgs {
-    /// Name of the cluster. Default: that in the file of --config.
+    /// Name of the cluster. Default: the name in the --config file.
     #[arg(required_unless_present_any = ["config", "name_flag"])]
     pub(crate) name: Option<String>,
-    /// The name as a flag, as kind takes it.
+    /// Name of the cluster, as a flag for compatibility with kind.
     #[arg(long = "name", value_name = "NAME", conflicts_with = "name")]
     pub(crate) name_flag: Option<String>,
-    /// The version of Kubernetes, such as 1.35 or 1.35.4. An instance gets one that it lacks. Default: the newest that the seed has.
+    /// The Kubernetes version, such as 1.35 or 1.35.4. An instance downloads the version if it is not installed yet.
+    /// Default: the newest version that the seed cluster has.
     #[arg(long)]
     pub(crate) version: Option<Wanted>,
-    /// Take the version from the tag of an image of kind or k3s, such as `kindest/node:v1.35.4`. The image is not pulled.
+    /// Take the Kubernetes version from the tag of a kind or k3s node image, such as `kindest/node:v1.35.4`. The image is
+    /// not pulled.
     #[arg(long, short, conflicts_with = "version")]
     pub(crate) image: Option<String>,
-    /// The number of workers. Default: none, and the control plane runs workloads.
+    /// The number of worker nodes. Default: 0, in which case workloads run on the control plane.
     #[arg(long, visible_alias = "agents", short_alias = 'a', value_name = "COUNT")]
     pub(crate) workers: Option<u8>,
-    /// The number of control planes: 1, 3 or 5. Default: 1.
+    /// The number of control plane nodes: 1, 3 or 5. Default: 1.
     #[arg(long, visible_alias = "servers", short_alias = 's', value_name = "COUNT")]
     pub(crate) control_planes: Option<u8>,
-    /// The pod network. Default: bridge.
+    /// The CNI plugin that provides the pod network. Default: bridge.
     #[arg(long, ignore_case = true)]
     pub(crate) cni: Option<Cni>,
-    /// An add-on besides the default ones: metallb, local-path-provisioner, metrics-server and traefik (may be repeated).
+    /// An additional add-on to install (may be repeated). The default add-ons are metallb, local-path-provisioner,
+    /// metrics-server and traefik.
     #[arg(long = "addon", value_name = "NAME", value_delimiter = ',')]
     pub(crate) addons: Vec<String>,
-    /// Install only the add-ons of --addon.
+    /// Do not install the default add-ons, only those that you name with --addon.
     #[arg(long)]
     pub(crate) no_default_addons: bool,
-    /// Publish a port of a load balancer or a node on this computer, such as 8080:80, or a range of ports (may be repeated).
+    /// Forward a port or a port range from this computer to a load balancer or node of the cluster, such as 8080:80 (may be
+    /// repeated).
     #[arg(long = "port", short, alias = "publish", value_name = "[ADDRESS:]HOST_PORT:PORT", value_parser = parse_ports)]
     pub(crate) ports: Vec<Ports>,
-    /// Show a directory of this computer on all nodes, such as `./src:/src` (may be repeated). A missing one is created.
+    /// Mount a directory from this computer on all nodes, such as `./src:/src` (may be repeated). The directory is created
+    /// if it does not exist.
     #[arg(long = "mount", visible_alias = "volume", short_alias = 'v', value_name = "DIRECTORY:PATH[:ro]", value_parser = parse_mount)]
     pub(crate) mounts: Vec<Value>,
-    /// The processors of each machine. Default: 2.
+    /// The number of CPUs of each node. Default: 2.
     #[arg(long, value_name = "COUNT", value_parser = parse_cpus)]
     pub(crate) cpus: Option<u8>,
-    /// The memory of each machine, such as 4Gi or 4g. Default: 3Gi.
+    /// The memory of each node, such as 4Gi or 4g. Default: 3Gi.
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub(crate) memory: Option<String>,
-    /// The disk of each machine. Default: 20Gi.
+    /// The disk size of each node. Default: 20Gi.
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub(crate) disk: Option<String>,
-    /// The `HypervisorHost`. Default: the operator chooses.
+    /// The `HypervisorHost` that runs the nodes. By default, the operator chooses one.
     #[arg(long, value_name = "NAME")]
     pub(crate) host: Option<String>,
-    /// A configuration file of kind or k3d, or - for standard input. Flags take precedence over it.
+    /// A kind or k3d config file, or - for standard input. Flags take precedence over the file.
     #[arg(long, short, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Create the cluster although it lacks settings of that file.
+    /// Create the cluster even if the --config file has settings that Seedbed does not support.
     #[arg(long, requires = "config")]
     pub(crate) ignore_unsupported: bool,
-    /// Only check the objects. With -o yaml, print them for Git.
+    /// Validate the objects without creating them. Add `-o yaml` to print their manifests.
     #[arg(long)]
     pub(crate) dry_run: bool,
     #[command(flatten)]
@@ -202,17 +219,21 @@ impl From<Cni> for CniType {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
-    /// Show the steps of an upgrade and what would stop it. Changes nothing in the cluster.
+    /// Show the steps of an upgrade and anything that would block it, without changing the cluster.
     Plan {
         #[command(flatten)]
         upgrade: UpgradeArgs,
-        /// Plan this edit of the `DevCluster`, a merge patch in YAML or JSON, such as 'spec: {apiServer: {audit: {}}}'.
+        /// Plan a configuration change instead of a version change. The value is a merge patch for the `DevCluster` in YAML
+        /// or JSON, such as `spec: {apiServer: {audit: {}}}`.
         #[arg(long, short, conflicts_with = "version", value_parser = parse_patch)]
         patch: Option<Value>,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Set `spec.version` of a cluster, and follow its upgrade.
+    /// Upgrade a cluster to a newer Kubernetes version, and show the progress.
+    ///
+    /// The command sets `spec.version` of the `DevCluster`. Until the upgrade passes its point of no return, you can roll it
+    /// back with `upgrade cancel`.
     Start {
         #[command(flatten)]
         upgrade: UpgradeArgs,
@@ -220,16 +241,19 @@ pub(crate) enum UpgradeCommand {
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         soak: Option<kube::core::Duration>,
     },
-    /// Roll the upgrade of a cluster back, unless it has passed its point of no return.
+    /// Cancel the upgrade of a cluster and roll it back.
+    ///
+    /// This is possible only until the upgrade passes its point of no return.
     Cancel(ClusterArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct UpgradeArgs {
-    /// Name of the `DevCluster`.
+    /// Name of the cluster.
     #[arg(value_name = "CLUSTER", value_parser = names::cluster)]
     pub(crate) name: String,
-    /// The version of Kubernetes, such as 1.36 or 1.36.3. An instance gets one that it lacks. Default: the newest that the seed has.
+    /// The Kubernetes version to upgrade to, such as 1.36 or 1.36.3. An instance downloads the version if it is not
+    /// installed yet. Default: the newest version that the seed cluster has.
     #[arg(long)]
     pub(crate) version: Option<Wanted>,
     #[command(flatten)]
@@ -238,12 +262,12 @@ pub(crate) struct UpgradeArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
-    /// Open a shell as root on a node, or run a command there. It needs no SSH key.
+    /// Open a root shell on a node, or run a command there. You do not need an SSH key.
     #[command(visible_aliases = ["exec", "ssh"])]
     Shell {
         #[command(flatten)]
         node: NodeArgs,
-        /// A program with its arguments.
+        /// The command to run and its arguments. Default: an interactive shell.
         #[arg(trailing_var_arg = true)]
         command: Vec<String>,
         /// Standard input is always passed on. The flag exists for the habits of `docker exec` and `kubectl exec`.
@@ -253,9 +277,11 @@ pub(crate) enum NodeCommand {
         #[arg(short, long, hide = true)]
         tty: bool,
     },
-    /// Print the journal of a node.
+    /// Print the system logs (the systemd journal) of a node.
     Logs(LogsArgs),
-    /// Open the serial console of a virtual machine, with a shell as root. It works without the node's network and kubelet.
+    /// Open a root shell on the serial console of a node.
+    ///
+    /// The console works even if the node's network or kubelet is down. Only virtual machines have a console.
     Console(NodeArgs),
     #[command(flatten)]
     Power(PowerCommand),
@@ -265,13 +291,13 @@ pub(crate) enum NodeCommand {
 pub(crate) struct LogsArgs {
     #[command(flatten)]
     pub(crate) node: NodeArgs,
-    /// Only this unit of systemd, such as kubelet or containerd (may be repeated).
+    /// Print only the logs of this systemd unit, such as kubelet or containerd (may be repeated).
     #[arg(long = "unit", short, value_name = "UNIT")]
     pub(crate) units: Vec<String>,
-    /// The number of lines, or -1 for all. Default: 200, and all with --since.
+    /// The number of most recent lines to print, or -1 for all. Default: 200, or all if --since is set.
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true, value_parser = clap::value_parser!(i64).range(-1..))]
     pub(crate) tail: Option<i64>,
-    /// Only lines that are newer than this, such as 5m.
+    /// Print only lines that are newer than this duration, such as 5m.
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(crate) since: Option<kube::core::Duration>,
     /// Keep printing new lines.
@@ -281,29 +307,29 @@ pub(crate) struct LogsArgs {
 
 #[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
 pub(crate) enum PowerCommand {
-    /// Shut a node down. It stays off until you start it.
+    /// Shut down a node. It stays off until you start it.
     #[command(visible_alias = "stop")]
     Halt(PowerArgs),
     /// Start a halted node, or resume a suspended one.
     Start(PowerArgs),
-    /// Cut the power of a node. The operator starts it again.
+    /// Power off a node abruptly, as in a power failure. The operator then starts it again.
     Kill(PowerArgs),
-    /// Shut a node down and start it again.
+    /// Shut down a node and start it again.
     #[command(visible_alias = "restart")]
     Reboot(PowerArgs),
-    /// Suspend a node. It keeps its memory.
+    /// Freeze a node in memory until you resume it.
     Suspend(PowerArgs),
     /// Resume a suspended node, or start a halted one.
     Resume(PowerArgs),
     /// Disconnect a node from its network. It keeps running.
     Isolate(PowerArgs),
-    /// Connect an isolated node again.
+    /// Reconnect an isolated node to its network.
     Rejoin(PowerArgs),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Args)]
 pub(crate) struct PowerArgs {
-    /// Names of the `DevMachine` objects. Except in a clone, they are also the names of the nodes.
+    /// Names of the nodes. In a cloned cluster, use the names of their `DevMachine` objects instead.
     #[arg(required = true, value_name = "NODE", value_parser = names::node)]
     pub(crate) names: Vec<String>,
     #[command(flatten)]
@@ -312,7 +338,7 @@ pub(crate) struct PowerArgs {
 
 #[derive(Clone, Debug, PartialEq, Eq, Args)]
 pub(crate) struct NodeArgs {
-    /// Name of the `DevMachine`. Except in a clone, it is also the name of the node.
+    /// Name of the node. In a cloned cluster, use the name of its `DevMachine` instead.
     #[arg(value_name = "NODE", value_parser = names::node)]
     pub(crate) name: String,
 }

@@ -90,11 +90,11 @@ impl fmt::Display for Timeout {
 pub(crate) struct WaitArgs<const MINUTES: u64> {
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     #[arg(help = format!(
-        "How long to wait for the result, such as 90s or 5m. A number without a unit means minutes. With 0, the command only requests the change. Default: {}",
+        "How long to wait for the result, such as 90s or 5m. A number without a unit means minutes. With 0, the command requests the change and does not wait. Default: {}",
         Timeout::minutes(MINUTES)
     ))]
     timeout: Option<Timeout>,
-    /// With false, the same as --timeout 0. With a duration, the same as --timeout.
+    /// Whether to wait for the result. `--wait=false` is the same as `--timeout 0`, and a duration is the same as --timeout.
     #[arg(long, value_name = "BOOL_OR_DURATION", num_args = 0..=1, default_missing_value = "true", value_parser = parse_wait)]
     wait: Option<Wait>,
 }

@@ -8,7 +8,9 @@ use super::WaitArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ImageCommand {
-    /// Put images on all nodes of the instance or of some clusters, and on those that join later.
+    /// Load container images onto the nodes, including nodes that join later.
+    ///
+    /// The images go to all clusters of the instance, unless you select clusters with --cluster.
     #[command(visible_alias = "import")]
     Load(LoadArgs),
     /// List the loaded images.
@@ -21,11 +23,11 @@ pub(crate) enum ImageCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct LoadArgs {
-    /// An image in Docker or Podman, an archive of `docker save`, an OCI archive or layout, or `-` for an archive on standard
-    /// input. Archives can be compressed with gzip, bzip2, xz or zstd.
+    /// The name of an image in Docker or Podman, an archive from `docker save`, an OCI archive or layout, or `-` for an
+    /// archive on standard input. Archives can be compressed with gzip, bzip2, xz or zstd.
     #[arg(value_name = "IMAGE_OR_FILE", default_value = "-")]
     pub(crate) sources: Vec<PathBuf>,
-    /// The name that the image gets on the nodes instead of its own, such as `web:dev`. Only for a single image.
+    /// Load the image under this name instead of its own, such as `web:dev`. This works only with a single image.
     #[arg(long, short, value_name = "NAME")]
     pub(crate) tag: Option<String>,
     #[command(flatten)]
@@ -36,10 +38,10 @@ pub(crate) struct LoadArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct RemoveArgs {
-    /// The name of a loaded image, such as `web:dev`, or the beginning of its digest.
+    /// The name of a loaded image, such as `web:dev`, or a prefix of its digest.
     #[arg(required = true, value_name = "NAME")]
     pub(crate) names: Vec<String>,
-    /// Succeed even if an image is not loaded.
+    /// Do not fail if an image is not loaded.
     #[arg(long)]
     pub(crate) ignore_not_found: bool,
     #[command(flatten)]
@@ -50,7 +52,8 @@ pub(crate) struct RemoveArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ImageClusters {
-    /// Only for this cluster, as NAME or NAMESPACE/NAME (may be repeated). Default: all clusters, also those that are created later.
+    /// Limit the command to this cluster, given as NAME or NAMESPACE/NAME (may be repeated). Default: all clusters,
+    /// including those that you create later.
     #[arg(long = "cluster", short, alias = "name", value_name = "CLUSTER", value_delimiter = ',')]
     pub(crate) clusters: Vec<String>,
 }

@@ -10,7 +10,7 @@ pub(crate) enum Artifact {
         /// Versions whose container images the guest image gets too.
         others: Vec<String>,
     },
-    /// The programs of the embedded seed, without the rest of a release.
+    /// The binaries of the embedded seed, without the rest of a release.
     SeedTools { version: Option<String> },
     /// The image that installs add-ons, and the images of the sample's add-ons.
     Addons { version: Option<String> },
@@ -20,16 +20,16 @@ pub(crate) enum Artifact {
     Chart { name: String },
     /// The Helm that installs add-ons.
     Helm,
-    /// Argo CD with the programs that it runs.
+    /// Argo CD with the binaries that it runs.
     Argocd,
-    /// Programs from an official archive.
+    /// Binaries from an official archive.
     Archive {
         url: String,
         checksums_url: String,
         #[arg(required = true)]
         paths: Vec<String>,
     },
-    /// Programs from conda-forge. Prints nothing if micromamba is not installed or cannot get that version.
+    /// Binaries from conda-forge. Prints nothing if micromamba is not installed or cannot get that version.
     Prebuilt {
         version: String,
         #[arg(required = true, value_name = "PACKAGE:PROGRAM")]

@@ -9,15 +9,15 @@ use crate::notation::parse_existing_mount;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SnapshotCommand {
-    /// Take a snapshot of a cluster, which keeps running.
+    /// Take a snapshot of a whole cluster while it keeps running.
     Create {
-        /// Name of the `DevCluster`.
+        /// Name of the cluster.
         #[arg(value_name = "CLUSTER", value_parser = names::cluster)]
         cluster: String,
-        /// Name of the snapshot. Default: that of the cluster with the time.
+        /// Name of the snapshot. Default: the name of the cluster followed by the current time.
         #[arg(value_parser = names::snapshot)]
         name: Option<String>,
-        /// Delete the snapshot after this time, such as 8h or 3d. By default, it stays until you delete it.
+        /// Delete the snapshot after this time, such as 8h or 3d. By default, it is kept until you delete it.
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         expire_after: Option<kube::core::Duration>,
         #[command(flatten)]
@@ -26,16 +26,19 @@ pub(crate) enum SnapshotCommand {
     /// List the snapshots.
     #[command(visible_aliases = ["ls", "get"])]
     List(ListArgs),
-    /// Make a cluster what it was in a snapshot. Takes a snapshot of the present first, with which you can undo that. Also
-    /// brings back a cluster that was deleted.
+    /// Restore a cluster to the state of a snapshot.
+    ///
+    /// The command first takes a snapshot of the current state, so that you can undo the restore. If the cluster was
+    /// deleted, the command creates it again.
     Restore {
         /// Name of the snapshot.
         #[arg(value_name = "SNAPSHOT", value_parser = names::snapshot)]
         name: String,
-        /// The cluster to restore, if it is a clone of the snapshot's cluster.
+        /// Restore this clone instead of the cluster from which the snapshot was taken.
         #[arg(long, value_name = "CLUSTER", value_parser = names::cluster)]
         cluster: Option<String>,
-        /// Take no snapshot of the present, for example because the disk is full. All that was written since the snapshot is lost.
+        /// Do not take a snapshot of the current state first, for example because the disk is full. Everything that was
+        /// written since the snapshot is then lost.
         #[arg(long)]
         no_undo: bool,
         #[command(flatten)]
@@ -47,25 +50,30 @@ pub(crate) enum SnapshotCommand {
         /// Names of the snapshots.
         #[arg(required = true, value_name = "SNAPSHOT", value_parser = names::snapshot)]
         names: Vec<String>,
-        /// Succeed also if a snapshot does not exist.
+        /// Do not fail if a snapshot does not exist.
         #[arg(long)]
         ignore_not_found: bool,
         #[command(flatten)]
         wait: WaitArgs<15>,
     },
-    /// Write a snapshot of the instance to a file, which contains the cluster's keys and all of its data.
+    /// Export a snapshot to a file.
+    ///
+    /// The file contains the cluster's private keys and all of its data, so keep it secret.
     Export {
         /// Name of the snapshot.
         #[arg(value_name = "SNAPSHOT", value_parser = names::snapshot)]
         name: String,
-        /// The file, which must not exist, or - for standard output. Default: NAME.tar.
+        /// The file to write, which must not exist yet, or - for standard output. Default: SNAPSHOT.tar.
         file: Option<PathBuf>,
     },
-    /// Verify the file of `snapshot export`, and add its snapshot to the instance.
+    /// Import a snapshot from a file that `snapshot export` wrote.
+    ///
+    /// The command verifies the checksums in the file first. Import files only from people you trust, because container
+    /// machines run as root on your computer.
     Import {
-        /// The file, which may be compressed with gzip, or - for standard input. Import only files of people whom you trust: container machines run as root on this machine.
+        /// The file to read, which may be compressed with gzip, or - for standard input.
         file: PathBuf,
-        /// Name of the snapshot. Default: that of the file without its extension.
+        /// Name of the snapshot. Default: the file name without its extension.
         #[arg(value_parser = names::snapshot)]
         name: Option<String>,
     },
@@ -74,7 +82,7 @@ pub(crate) enum SnapshotCommand {
 #[derive(Debug, Args)]
 #[allow(clippy::struct_excessive_bools, reason = "each field is a flag")]
 pub(crate) struct CloneArgs {
-    /// The cluster to copy, or snapshot/NAME.
+    /// The cluster to copy, or snapshot/NAME to copy a snapshot.
     #[arg(value_parser = names::source, value_name = "CLUSTER")]
     pub(crate) source: Source,
     /// Name of the new cluster.
@@ -83,19 +91,20 @@ pub(crate) struct CloneArgs {
     /// Keep the snapshot that the command takes, so that you can reset the clone to it.
     #[arg(long)]
     pub(crate) keep_snapshot: bool,
-    /// The address range of the clone's machines, as large as that of the source. Default: a free /24 of the host.
+    /// The address range of the clone's nodes, which must be the same size as the source's range. Default: a free /24 of the
+    /// host.
     #[arg(long, value_name = "CIDR")]
     pub(crate) node_cidr: Option<ipnet::Ipv4Net>,
-    /// Let the clone write to the directories that the source mounts. By default, it gets them read-only.
+    /// Let the clone write to the directories that the source mounts. By default, the clone mounts them read-only.
     #[arg(long, conflicts_with = "no_mounts")]
     pub(crate) share_mounts: bool,
-    /// Leave out the mounts of the source.
+    /// Do not mount the directories that the source mounts.
     #[arg(long)]
     pub(crate) no_mounts: bool,
-    /// Show a directory of this computer on all nodes, in place of the source's mount at that path (may be repeated).
+    /// Mount a directory from this computer on all nodes, replacing the source's mount at that path (may be repeated).
     #[arg(long = "mount", value_name = "DIRECTORY:PATH[:ro]", value_parser = parse_existing_mount)]
     pub(crate) mounts: Vec<serde_json::Value>,
-    /// Give the clone `spec.expireAfter` of the source, so that it is deleted at that age. By default, it does not expire.
+    /// Copy `spec.expireAfter` from the source, so that the clone is deleted at that age. By default, a clone does not expire.
     #[arg(long)]
     pub(crate) keep_expiry: bool,
     #[command(flatten)]

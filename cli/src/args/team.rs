@@ -10,11 +10,11 @@ use crate::releases::Wanted;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GitOpsCommand {
-    /// Create a Git repository with one cluster and an example application, for `up --gitops`.
+    /// Create a Git repository with one cluster and an example application, to use with `up --gitops`.
     Init {
-        /// A directory that does not exist or is empty.
+        /// The directory of the new repository. It must be empty or not exist yet.
         dir: PathBuf,
-        /// The URL at which an Argo CD of your own will find the repository. `up --gitops` does not need it.
+        /// The URL of the repository, if you use your own Argo CD installation. `up --gitops` does not need it.
         #[arg(long)]
         url: Option<String>,
     },
@@ -22,7 +22,9 @@ pub(crate) enum GitOpsCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum HostCommand {
-    /// Set up libvirt with a storage pool and a certificate, and print the `HypervisorHost`.
+    /// Set up libvirt on this computer for a remote seed cluster, and print the `HypervisorHost` manifest.
+    ///
+    /// The command creates a storage pool and a TLS certificate, and makes libvirt accept TLS connections from the operator.
     Setup(SetupArgs),
 }
 
@@ -31,69 +33,72 @@ pub(crate) struct SetupArgs {
     /// Name of the `HypervisorHost`, such as `rack-1`.
     #[arg(value_parser = object_name)]
     pub(crate) name: String,
-    /// The name or IPv4 address at which the operator reaches this machine.
+    /// The DNS name or IPv4 address at which the operator can reach this computer.
     #[arg(long, value_parser = object_name)]
     pub(crate) address: String,
-    /// The addresses of this host's machines, such as 10.80.0.0/16. Every host needs a range of its own.
+    /// The address range for the nodes on this host, such as 10.80.0.0/16. Every host needs its own range.
     #[arg(long, value_name = "CIDR", value_parser = address_range)]
     pub(crate) node_address_range: Ipv4Net,
-    /// The network interface that leads to the seed cluster. Default: the one with the address.
+    /// The network interface that leads to the seed cluster. Default: the interface that has the --address.
     #[arg(long, value_name = "NAME")]
     pub(crate) interface: Option<String>,
-    /// The machine type: `kvm`, `emulated`, or `container`, which is root on this machine for everybody who can create a cluster.
+    /// What nodes run as: `kvm`, `emulated` or `container`. With `container`, anyone who can create a cluster can become
+    /// root on this computer.
     #[arg(long, value_name = "TYPE", default_value = "kvm")]
     pub(crate) machines: MachineType,
-    /// Name of the storage pool.
+    /// Name of the libvirt storage pool.
     #[arg(long, value_name = "NAME", default_value = "seedbed")]
     pub(crate) pool: String,
-    /// The directory of the pool, if it does not exist yet.
+    /// The directory in which to create the storage pool, if the pool does not exist yet.
     #[arg(long, value_name = "DIR", default_value = "/var/lib/libvirt/seedbed")]
     pub(crate) pool_dir: PathBuf,
-    /// The directory with the certificate authority of all hosts and the operator's certificate. The first host creates it; copy it
-    /// to the others.
+    /// The directory with the certificate authority of all hosts and the operator's certificate. The command creates it on
+    /// the first host; copy it to the other hosts.
     #[arg(long, value_name = "DIR", default_value = "seedbed-pki")]
     pub(crate) pki: PathBuf,
-    /// The URL of `kubectl seedbed release serve`, from which nodes pull the images of add-ons.
+    /// The URL of `kubectl seedbed release serve`, from which nodes pull add-on images.
     #[arg(long, value_name = "URL", value_parser = http_url)]
     pub(crate) mirror: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReleaseCommand {
-    /// Download or build a version of Kubernetes, and add it to the instance.
+    /// Download or build a Kubernetes version, and add it to the instance.
     Add {
-        /// The version, such as 1.36 or 1.36.3.
+        /// The Kubernetes version, such as 1.36 or 1.36.3.
         version: Wanted,
     },
-    /// Download or build releases and the images of add-ons, and add them to the directory.
+    /// Download or build Kubernetes versions and add-on images into a directory, for `release serve`.
     Build {
-        /// Kubernetes versions. Default: the version that this release of Seedbed was tested with, unless there is --pack.
+        /// The Kubernetes versions. Default: the version that this Seedbed version was tested with, unless --pack is set.
         #[arg(value_name = "VERSION")]
         versions: Vec<String>,
-        /// The file or URL of a packed release, which `make dist` writes.
+        /// Add the contents of a packed release, an archive that `make dist` creates.
         #[arg(long, value_name = "FILE_OR_URL")]
         pack: Option<String>,
-        /// An add-on besides those of the sample, such as `flannel` (may be repeated).
+        /// An add-on to include in addition to those of the sample cluster, such as `flannel` (may be repeated).
         #[arg(long = "addon", value_name = "NAME")]
         addons: Vec<String>,
         #[command(flatten)]
         store: StoreArgs,
     },
-    /// Serve the directory over HTTP, and its images as a registry that can only be read. Runs until you interrupt it.
+    /// Serve the directory of `release build` to a seed cluster that runs elsewhere.
+    ///
+    /// The command serves the files over HTTP, and the images as a read-only registry. It runs until you press Ctrl-C.
     Serve {
-        /// The address and port, such as 192.0.2.10:8000. The operator and the nodes have to reach it.
+        /// The address and port to listen on, such as 192.0.2.10:8000. The operator and the nodes must be able to reach it.
         #[arg(long, value_name = "ADDRESS")]
         listen: SocketAddr,
         #[command(flatten)]
         store: StoreArgs,
     },
-    /// List the releases and images in the directory.
+    /// List the Kubernetes versions and images in the directory of `release build`.
     #[command(visible_alias = "ls")]
     List {
-        /// Print a `KubernetesRelease` for each release instead.
+        /// Print a `KubernetesRelease` manifest for each version in this format. Requires --url.
         #[arg(long, short, value_name = "FORMAT", requires = "url")]
         output: Option<ListFormat>,
-        /// The URL of `release serve`, for those objects.
+        /// The URL of `release serve`, to use in the manifests. Requires --output.
         #[arg(long, requires = "output", value_parser = http_url)]
         url: Option<String>,
         #[command(flatten)]
@@ -103,7 +108,7 @@ pub(crate) enum ReleaseCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct StoreArgs {
-    /// The directory of releases and images.
+    /// The directory that stores the Kubernetes versions and images.
     #[arg(long, default_value = "seedbed-releases")]
     pub(crate) dir: PathBuf,
 }
