@@ -195,7 +195,7 @@ open_cache() {
   if [ ! -e "$cache/$cache_marker" ]; then
     as_owner mkdir -p "$cache"
     if [ -n "$(ls -A "$cache")" ] && [ ! -e "$cache/$cache_marker" ]; then
-      fail "$cache contains other files and is not a Seedbed cache (no $cache_marker in it): set SEEDBED_CACHE to another folder"
+      fail "$cache contains other files and is not a Seedbed cache (no $cache_marker in it): set SEEDBED_CACHE to another directory"
     fi
     as_owner touch "$cache/$cache_marker"
   fi

@@ -46,7 +46,7 @@ pub(crate) fn require_installable(
 
 pub(crate) fn installable(distribution: &Distribution, missing: &Missing) -> String {
     let (names, packages) = (missing.names.join(", "), missing.packages.join(" "));
-    format!("{} lacks {names}. `kubectl seedbed up` installs {packages}", distribution.name)
+    format!("{} is missing {names}. `kubectl seedbed up` installs {packages}", distribution.name)
 }
 
 /// Returns the command that installs the packages, and below it how to keep their services off.

@@ -55,15 +55,15 @@ impl fmt::Display for Error {
         match self {
             Self::UnknownOption(option) => write!(
                 f,
-                "found the option {option}, expected --machines TYPE, --no-build, --no-images, --gitops, --monitoring, \
+                "unknown option {option}: expected --machines TYPE, --no-build, --no-images, --gitops, --monitoring, \
                  --registry, --tests, --build-only or --check"
             ),
             Self::UnknownMachines(name) => {
-                write!(f, "--machines: found '{name}', expected kvm, container, emulated or none")
+                write!(f, "invalid --machines \"{name}\": expected kvm, container, emulated or none")
             }
             Self::Architecture(name) => write!(
                 f,
-                "Seedbed does not support {name}: its guest images and machines need an x86-64 processor"
+                "Seedbed does not support {name}: its guest images and machines need an x86-64 CPU"
             ),
             Self::OldDistribution { system, oldest, has_alternative } => {
                 write!(f, "{system} is too old: upgrade it to {oldest} or later{}", alternative(has_alternative))
@@ -72,13 +72,13 @@ impl fmt::Display for Error {
                 write!(f, "{system} has {}: upgrade it{}", programs.join(", "), alternative(has_alternative))
             }
             Self::Missing { system, programs, instructions: None } => {
-                write!(f, "{system} lacks {}: install them, {AGAIN}", programs.join(", "))
+                write!(f, "{system} is missing {}: install them, {AGAIN}", programs.join(", "))
             }
             Self::Missing { system, programs, instructions: Some(instructions) } => {
-                write!(f, "{system} lacks {}. Install them, {AGAIN}:\n{instructions}", programs.join(", "))
+                write!(f, "{system} is missing {}. Install them, {AGAIN}:\n{instructions}", programs.join(", "))
             }
             Self::StillMissing(programs) => {
-                write!(f, "after the installation, this machine still lacks {}", programs.join(", "))
+                write!(f, "after the installation, this computer is still missing {}", programs.join(", "))
             }
             Self::NoRoot { packages } => write!(
                 f,
@@ -91,7 +91,7 @@ impl fmt::Display for Error {
             ),
             Self::NoUniverse { packages } => write!(
                 f,
-                "apt cannot install {packages}, and its package sources lack Ubuntu's component universe: run \
+                "apt cannot install {packages}, and its package sources do not include Ubuntu's universe component: run \
                  `sudo add-apt-repository universe`, or add universe to the components in \
                  /etc/apt/sources.list.d/ubuntu.sources, {AGAIN}"
             ),

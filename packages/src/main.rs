@@ -13,7 +13,7 @@ fn main() -> ExitCode {
     let mut say = |line: &str| println!("install: {line}");
     match Options::parse(arguments).and_then(|options| seedbed_packages::run(options, &mut say)) {
         Ok(Finding::Complete) => {
-            say("everything is there");
+            say("everything is installed");
             ExitCode::SUCCESS
         }
         Ok(Finding::Installable(text)) => {

@@ -28,7 +28,7 @@ pub(crate) fn install(
     let root = Root::of(host).ok_or_else(|| Error::NoRoot { packages: packages.join(" ") })?;
     let plan = Plan::new(distribution, packages);
     // The first command as root can ask for a password, so the user has to know the reason before.
-    report(&format!("{} lacks the packages {}", distribution.name, packages.join(" ")));
+    report(&format!("{} is missing the packages {}", distribution.name, packages.join(" ")));
     units::remember_new(host, &root, packages)?;
     let installed = execute(host, &root, distribution, &plan, report);
     // A failed run can have installed some of the services.

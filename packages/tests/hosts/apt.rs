@@ -78,7 +78,7 @@ fn debian_12_gets_libvirt_from_backports() {
         "Types: deb\nURIs: http://mirror.test/debian/\nSuites: bookworm-backports\nComponents: main\n\
          Signed-By: /usr/share/keyrings/debian-archive-keyring.gpg\n"
     );
-    assert_eq!(host.run("--machines kvm"), (0, "install: everything is there".to_owned()));
+    assert_eq!(host.run("--machines kvm"), (0, "install: everything is installed".to_owned()));
     assert!(host.calls().is_empty());
 }
 
@@ -150,7 +150,7 @@ fn failure_shows_the_output_and_cleans_up() {
 fn program_that_no_package_brought_is_named() {
     let host = Host::equipped("ubuntu");
     host.remove("zstd");
-    assert!(refusal(&host, "").ends_with("still lacks zstd"));
+    assert!(refusal(&host, "").ends_with("is still missing zstd"));
 }
 
 #[test]

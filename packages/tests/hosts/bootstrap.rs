@@ -57,5 +57,5 @@ fn rustc_alone_compiles_the_program() {
     let mut command = Command::new(Path::new(CHECKOUT).join("hack/install"));
     command.args(["--check", "--build-only"]).env("CARGO_TARGET_DIR", host.path("target"));
     let (code, text) = outcome(command.env("SEEDBED_HOST_ROOT", host.path("")));
-    assert!(code == 0 || text.contains("lacks libvirt's headers"), "{text}");
+    assert!(code == 0 || text.contains("is missing libvirt's headers"), "{text}");
 }

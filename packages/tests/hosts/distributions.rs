@@ -51,7 +51,7 @@ fn unknown_system_gets_the_names_of_programs() {
     let host = Host::equipped("arch");
     host.write("etc/os-release", "");
     host.remove("jq");
-    let expected = "install: an unknown system lacks jq: install them, then run the same command again";
+    let expected = "install: an unknown system is missing jq: install them, then run the same command again";
     assert_eq!(check(&host, "any"), (1, expected.to_owned()));
 }
 
