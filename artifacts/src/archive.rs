@@ -60,7 +60,7 @@ pub(crate) fn programs(
         if program.is_file() {
             make_executable(&program)
         } else {
-            Err(Error::unexpected(what, format!("no {path}"), "that program"))
+            Err(Error::message(format!("{what} does not contain the binary {path}")))
         }
     })
 }

@@ -57,7 +57,7 @@ impl<'a> Entry<'a> {
             let _ = fs::remove_dir_all(left);
         }
         let work = tempfile::Builder::new().prefix(&prefix).tempdir_in(&unfinished);
-        let work = work.map_err(Error::file("create a folder in", &unfinished))?;
+        let work = work.map_err(Error::file("create a directory in", &unfinished))?;
         let (entry, scratch) = (work.path().join("entry"), work.path().join("scratch"));
         create_dir(&entry)?;
         create_dir(&scratch)?;
@@ -77,7 +77,9 @@ impl<'a> Entry<'a> {
             match try_lock(&file) {
                 Ok(()) => return Ok(file),
                 Err(TryLockError::WouldBlock) => {
-                    task.show(Progress::Text("waiting for the process that gets it"));
+                    task.show(Progress::Text(
+                        "waiting for another process that is downloading or building it",
+                    ));
                 }
                 Err(TryLockError::Error(error)) => return Err(Error::file("lock", path)(error)),
             }

@@ -11,29 +11,32 @@ pub enum Error {
     /// One source does not have the thing, and asking again would not help. Another source may have it.
     #[error("{0}")]
     Unavailable(String),
-    #[error("found no source of {what}: {}", reasons.join("; "))]
+    #[error("cannot download or build {what}: {}", reasons.join("; "))]
     NoSource { what: String, reasons: Vec<String> },
     /// The source exists, but does not work at the moment.
     #[error(
-        "cannot download {what} from {host}: {cause}. Run the same command again later; it keeps what it has. To use \
-         another source, set SEEDBED_SOURCES='conda-forge source', or name a mirror"
+        "cannot download {what} from {host}: {cause}. Run the same command again later; it keeps what it has downloaded. To use \
+         another source, set SEEDBED_SOURCES='conda-forge source', or configure a mirror"
     )]
     Outage { what: String, host: String, cause: String },
     #[error(
-        "cannot download {what} from {host}: {cause}. Check the user and password of your proxy or mirror"
+        "cannot download {what} from {host}: {cause}. Check the username and password of your proxy or mirror"
     )]
     Denied { what: String, host: String, cause: String },
     #[error("cannot download the checksum of {what}: {cause}")]
     NoChecksum { what: String, cause: String },
     #[error(
-        "{url}: found the SHA-256 {found}, expected {expected}, and deleted the download; check your proxy or mirror"
+        "checksum mismatch for {url}: found the SHA-256 {found}, expected {expected}. The download was deleted; check your proxy or mirror"
     )]
     WrongChecksum { url: String, found: String, expected: String },
     #[error("{what}: found {found}, expected {expected}")]
     Unexpected { what: String, found: String, expected: String },
+    /// A failure that needs no variant of its own. The text says what failed, why, and what to do.
+    #[error("{0}")]
+    Message(String),
     #[error("cannot unpack {what}: {cause}; expected {expected}")]
     Unpack { what: String, cause: String, expected: &'static str },
-    #[error("{} contains other files and is not a Seedbed cache: set SEEDBED_CACHE to another folder", .0.display())]
+    #[error("{} contains other files and is not a Seedbed cache: set SEEDBED_CACHE to another directory", .0.display())]
     ForeignCache(PathBuf),
     #[error("cannot {operation} {}: {source}", path.display())]
     File { operation: &'static str, path: PathBuf, source: io::Error },
@@ -49,6 +52,10 @@ pub enum Error {
 }
 
 impl Error {
+    pub(crate) fn message(text: impl Into<String>) -> Self {
+        Self::Message(text.into())
+    }
+
     pub(crate) fn unexpected(
         what: impl Into<String>,
         found: impl Into<String>,

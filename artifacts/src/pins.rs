@@ -6,7 +6,7 @@ use crate::error::{Error, Result};
 pub fn pinned(key: &str) -> Result<&'static str> {
     let mut lines = include_str!("../../images/versions.env").lines();
     let value = lines.find_map(|line| line.strip_prefix(key)?.strip_prefix('='));
-    value.ok_or_else(|| Error::unexpected("versions.env", format!("no {key}"), "its version"))
+    value.ok_or_else(|| Error::message(format!("versions.env does not define {key}")))
 }
 
 /// Versions become parts of paths and URLs, so they have to look like `v1.35.4` or `v1.37.0-rc.1`.
@@ -17,9 +17,9 @@ pub(crate) fn require_version(version: &str) -> Result<()> {
     let is_valid = numbers.len() == 3
         && numbers.iter().all(|number| consists(number, |c| c.is_ascii_digit()))
         && consists(suffix, |c| c.is_ascii_alphanumeric() || c == '.');
-    is_valid
-        .then_some(())
-        .ok_or_else(|| Error::unexpected("the version", format!("'{version}'"), "one like v1.35.4"))
+    is_valid.then_some(()).ok_or_else(|| {
+        Error::message(format!("invalid version \"{version}\": expected a version such as v1.35.4"))
+    })
 }
 
 #[cfg(test)]

@@ -102,7 +102,10 @@ fn run_script(session: &Session<'_>, name: &str, command: &mut Command) -> Resul
     output.pop_if(|last| *last == b'\n');
     let path = PathBuf::from(OsString::from_vec(output));
     if !path.exists() {
-        return Err(Error::unexpected(name, format!("'{}'", path.display()), "the path of its result"));
+        return Err(Error::message(format!(
+            "{name} printed \"{}\" as its result, but that path does not exist",
+            path.display()
+        )));
     }
     Ok(path)
 }

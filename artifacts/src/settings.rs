@@ -81,9 +81,7 @@ impl Settings {
             .or_else(|| {
                 Some(path("XDG_CACHE_HOME").or_else(|| Some(path("HOME")?.join(".cache")))?.join("seedbed"))
             })
-            .ok_or_else(|| {
-                Error::unexpected("the folder of the cache", "no HOME", "HOME or SEEDBED_CACHE")
-            })?;
+            .ok_or_else(|| Error::message("cannot choose a cache directory: set HOME or SEEDBED_CACHE"))?;
         Ok(Self {
             owner: None,
             path: variable("PATH").unwrap_or_default(),

@@ -63,7 +63,7 @@ pub(crate) fn provide(
     choose(session, name, version, offers, |source, reasons| {
         let (reasons, record) = (reasons.join("; "), record.display());
         let way = match source {
-            Source::Official => "downloading the official release".to_owned(),
+            Source::Official => "downloading the official binaries".to_owned(),
             Source::CondaForge => {
                 format!("from conda-forge ({reasons}). To choose again later, delete {record}")
             }
@@ -108,7 +108,7 @@ fn choose(
     let mut reasons = Vec::new();
     for offer in offers {
         if !is_allowed(offer) {
-            reasons.push(format!("SEEDBED_SOURCES lacks '{}'", offer.source.name()));
+            reasons.push(format!("SEEDBED_SOURCES does not include '{}'", offer.source.name()));
             continue;
         }
         // A source can also turn out to lack a later part, such as the second image of an add-on.

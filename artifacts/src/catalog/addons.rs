@@ -86,8 +86,10 @@ impl FromStr for Addon {
 
     fn from_str(name: &str) -> Result<Self> {
         let unknown = || {
-            let expected = format!("one of {}", Self::ALL.map(Self::name).join(", "));
-            Error::unexpected("the add-on", format!("no images of '{name}'"), expected)
+            let known = Self::ALL.map(Self::name).join(", ");
+            Error::message(format!(
+                "Seedbed has no images for the add-on \"{name}\": expected one of {known}"
+            ))
         };
         Self::ALL.into_iter().find(|addon| addon.name() == name).ok_or_else(unknown)
     }

@@ -40,8 +40,8 @@ pub(super) fn all() -> impl Iterator<Item = Chart> {
 /// Returns the folder with the files of a chart.
 pub fn chart(session: &Session<'_>, name: &str) -> Result<PathBuf> {
     let chart = all().find(|chart| chart.name == name);
-    let chart =
-        chart.ok_or_else(|| Error::unexpected("the chart", format!("'{name}'"), "one of charts.txt"))?;
+    let chart = chart
+        .ok_or_else(|| Error::message(format!("unknown chart \"{name}\": it is not listed in charts.txt")))?;
     let (version, label) = (pinned(chart.key)?, format!("chart-{name}"));
     let entry = Entry::new(session, &format!("{label}-{version}"), chart.digest);
     let remote = || {

@@ -18,7 +18,7 @@ use crate::{
 };
 
 const FORMAT: &str = "1";
-const EXPECTED: &str = "a complete seedbed-release-VERSION.tar.zst of `make dist`";
+const EXPECTED: &str = "a complete seedbed-release-VERSION.tar.zst from `make dist`";
 
 /// An unpacked release.
 pub struct Pack {
@@ -41,11 +41,7 @@ pub fn unpack(session: &Session<'_>, pack: &str) -> Result<Pack> {
     } else {
         let file = fs::canonicalize(pack).ok().filter(|file| file.is_file() && File::open(file).is_ok());
         let file = file.ok_or_else(|| {
-            Error::unexpected(
-                format!("cannot read the packed release {}", without_password(pack)),
-                "no such file",
-                "a file or an http or https URL",
-            )
+            Error::message(format!("cannot read the packed release {}: no such file; specify an existing file, or an http or https URL", without_password(pack)))
         })?;
         Entry::new(session, "pack", &identity(session, &file)?).get(|folder, _| {
             session.reporter.step(&format!("unpacking {pack}"));
@@ -59,7 +55,7 @@ pub fn unpack(session: &Session<'_>, pack: &str) -> Result<Pack> {
         .as_str()
         .map(str::to_owned);
     let version = version.ok_or_else(|| {
-        Error::unexpected(object.display().to_string(), "no version", "a KubernetesRelease")
+        Error::message(format!("{} is not a KubernetesRelease with a version", object.display()))
     })?;
     Ok(Pack { version, release, addons: folder.join("addons") })
 }
@@ -95,8 +91,8 @@ fn extract(session: &Session<'_>, shown: &str, file: &Path, folder: &Path) -> Re
         Ok(format) => Err(Error::unexpected(
             shown,
             format!("the format version {:.20}", format.trim()),
-            format!("{FORMAT}: use the release of Seedbed that packed it"),
+            format!("{FORMAT}: use the Seedbed version that created this archive"),
         )),
-        Err(_) => Err(Error::unexpected(shown, "an archive that is no packed release", EXPECTED)),
+        Err(_) => Err(Error::message(format!("{shown} is not a packed release: expected {EXPECTED}"))),
     }
 }

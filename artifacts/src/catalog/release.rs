@@ -71,20 +71,22 @@ pub fn seed_tools(session: &Session<'_>, version: &str) -> Result<PathBuf> {
 
 /// Returns the newest release of a minor version, such as `1.35`.
 pub fn latest_patch(session: &Session<'_>, minor: &str) -> Result<String> {
-    let (what, prefix) = (format!("the newest patch of {minor}"), format!("v{minor}."));
-    let expected = format!("a version; name the patch, such as {minor}.0");
+    let prefix = format!("v{minor}.");
+    let failed = |cause: &str| {
+        Error::message(format!(
+            "cannot find the newest patch version of Kubernetes {minor}: {cause}; specify the full version, such as {minor}.0"
+        ))
+    };
     match Remote::official(session, &format!("https://dl.k8s.io/release/stable-{minor}.txt"))?.text() {
         Ok(text) if text.starts_with(&prefix) && require_version(text.trim()).is_ok() => {
             Ok(text.trim().to_owned())
         }
-        Ok(_) => Err(Error::unexpected(what, "another text on the server", expected)),
+        Ok(_) => Err(failed("the server did not respond with a version")),
         Err(Error::Unavailable(reason)) => {
             let known = [pinned("KUBERNETES")?, pinned("PREBUILT_KUBERNETES")?]
                 .into_iter()
                 .find(|version| version.starts_with(&prefix));
-            known
-                .map(str::to_owned)
-                .ok_or_else(|| Error::unexpected(what, format!("that {reason}"), expected))
+            known.map(str::to_owned).ok_or_else(|| failed(&reason))
         }
         Err(error) => Err(error),
     }
@@ -114,7 +116,7 @@ fn images_of_kubeadm(session: &Session<'_>, kubernetes: &Path, version: &str) ->
 fn tag_of<'a>(images: &'a str, name: &str) -> Result<&'a str> {
     let tag =
         images.lines().find_map(|image| image.rsplit('/').next()?.strip_prefix(name)?.strip_prefix(':'));
-    tag.ok_or_else(|| Error::unexpected("the images of kubeadm", format!("no {name}"), "that image"))
+    tag.ok_or_else(|| Error::message(format!("kubeadm does not list an image named {name}")))
 }
 
 fn etcd(session: &Session<'_>, images: &str) -> Result<PathBuf> {

@@ -63,7 +63,9 @@ pub fn grafana(session: &Session<'_>) -> Result<PathBuf> {
         archive::all(archive::decompressed(&file)?, &files)
             .map_err(archive::failure(&remote.name, "a complete tar archive"))?;
         let home = cache::children(&files)?.into_iter().find(|home| home.join("bin/grafana").is_file());
-        let home = home.ok_or_else(|| Error::unexpected(&remote.name, "no bin/grafana", "that program"))?;
+        let home = home.ok_or_else(|| {
+            Error::message(format!("{} does not contain the binary bin/grafana", remote.name))
+        })?;
         std::fs::rename(&home, folder).map_err(Error::file("move", &home))
     };
     let probe = || Remote::official(session, &url)?.probe();

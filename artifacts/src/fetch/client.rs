@@ -67,9 +67,11 @@ fn create(settings: &Settings) -> Result<Client> {
         ("HTTPS_PROXY", proxies.https.as_ref().map(Proxy::https)),
     ] {
         // The value can contain a password.
-        let proxy = proxy
-            .transpose()
-            .map_err(|_| Error::unexpected(variable, "no URL", "one like http://proxy.example:3128"))?;
+        let proxy = proxy.transpose().map_err(|_| {
+            Error::message(format!(
+                "{variable} is not a valid URL: expected a URL such as http://proxy.example:3128"
+            ))
+        })?;
         if let Some(proxy) = proxy.filter(|_| exceptions != Some("*")) {
             builder = builder.proxy(proxy.no_proxy(exceptions.and_then(NoProxy::from_string)));
         }
@@ -85,11 +87,10 @@ fn tls(settings: &Settings) -> Result<rustls::ClientConfig> {
         None => rustls_native_certs::load_native_certs(),
     };
     if let (Some(file), true) = (&settings.ca_bundle, found.certs.is_empty()) {
-        return Err(Error::unexpected(
-            "CURL_CA_BUNDLE",
-            format!("no certificate in {}", file.display()),
-            "a PEM file with CAs",
-        ));
+        return Err(Error::message(format!(
+            "invalid CURL_CA_BUNDLE: {} contains no certificates in PEM format",
+            file.display()
+        )));
     }
     let mut roots = rustls::RootCertStore::empty();
     roots.add_parsable_certificates(found.certs);

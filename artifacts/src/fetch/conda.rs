@@ -87,7 +87,7 @@ impl<'a> Packages<'a> {
         }
         let task = session.task(&name);
         task.show(Progress::Text(if is_dry_run {
-            "asking conda-forge"
+            "checking conda-forge"
         } else {
             "downloading from conda-forge"
         }));
@@ -136,7 +136,7 @@ fn classify(output: &Output) -> Failure {
         return Failure::Busy(cause, None);
     }
     if let Some(&number) = numbers_after("Download error (").last() {
-        let cause = format!("error {number} of curl in micromamba");
+        let cause = format!("micromamba failed with curl error {number}");
         let never_connected =
             ["Failed to connect", "Connection timed out", "CONNECT"].iter().any(|words| log.contains(words));
         return match number {

@@ -38,14 +38,10 @@ impl<'a> Remote<'a> {
     pub(crate) fn new(session: &'a Session<'a>, url: &str) -> Result<Self> {
         let url = Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https" | "file"));
         let url = url.ok_or_else(|| {
-            Error::unexpected(
-                "the address of a mirror or a packed release",
-                "no valid URL",
-                "one that starts with http:// or https://",
-            )
+            Error::message("invalid URL of a mirror or packed release: expected a URL that starts with http:// or https://")
         })?;
         let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
-        let host = format!("{}{port}", url.host_str().unwrap_or("the mirror's folder"));
+        let host = format!("{}{port}", url.host_str().unwrap_or("the mirror's directory"));
         let name = url.path().rsplit('/').next().unwrap_or_default().to_owned();
         Ok(Self { session, url, host, name })
     }
@@ -63,7 +59,7 @@ impl<'a> Remote<'a> {
     /// Fails unless the server has the file.
     pub(crate) fn probe(&self) -> Result<()> {
         let task = self.session.task(&self.name);
-        task.show(Progress::Text(&format!("asking {}", self.host)));
+        task.show(Progress::Text(&format!("contacting {}", self.host)));
         self.persist(|| self.request(Method::HEAD, 0).map(drop))
     }
 
@@ -91,7 +87,8 @@ impl<'a> Remote<'a> {
             Error::Unavailable(cause) => missing(cause),
             other => other,
         })?;
-        digest_in(&text, &self.name).ok_or_else(|| missing(format!("found none in {}", checksums.shown())))
+        digest_in(&text, &self.name)
+            .ok_or_else(|| missing(format!("it is not listed in {}", checksums.shown())))
     }
 
     /// Downloads the file, and fails unless it has this SHA-256. A download that breaks off continues where it ended, also in a later run.
@@ -142,7 +139,7 @@ impl<'a> Remote<'a> {
             // A server that cannot continue sends the whole file.
             Some(found) if found == start || found == 0 => found,
             _ if start > 0 => return self.receive(path, 0, task),
-            _ => return Err(Failure::Busy("it sends only a part of the file".to_owned(), None)),
+            _ => return Err(Failure::Busy("the server sent only part of the file".to_owned(), None)),
         };
         let failed = Error::file("write", path);
         let mut file = File::options().create(true).append(true).open(path).map_err(&failed)?;

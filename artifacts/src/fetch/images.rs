@@ -33,7 +33,7 @@ fn skopeo(session: &Session<'_>, image: &str, copy: Option<(&OsStr, &Path)>) -> 
     let (reference, verifies) = locate(session, image)?;
     let host = reference.split('/').next().unwrap_or_default();
     let task = session.task(image);
-    task.show(Progress::Text(if copy.is_some() { "downloading" } else { "asking its registry" }));
+    task.show(Progress::Text(if copy.is_some() { "downloading" } else { "contacting the registry" }));
     let attempt = |is_anonymous: bool| {
         let mut command = as_owner(session, "skopeo");
         // skopeo tries to connect for 30 s, and twice if it may do without TLS. Only a longer limit tells that from a silent registry.
@@ -78,10 +78,8 @@ fn locate(session: &Session<'_>, image: &str) -> Result<(String, bool)> {
     let Some(mirror) = &session.settings.image_mirror else { return Ok((image.to_owned(), true)) };
     let (scheme, address) = mirror.split_once("://").unwrap_or(("https", mirror));
     if address.contains('@') {
-        return Err(Error::unexpected(
-            "SEEDBED_IMAGE_MIRROR",
-            "a user in the URL",
-            "none: log in with `skopeo login`",
+        return Err(Error::message(
+            "SEEDBED_IMAGE_MIRROR must not contain a username or password: log in with `skopeo login` instead",
         ));
     }
     Ok((format!("{}/{image}", address.trim_end_matches('/')), scheme != "http"))

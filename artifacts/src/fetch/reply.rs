@@ -35,7 +35,7 @@ impl<'a> Reply<'a> {
             let mut buffer = vec![0; 1 << 16];
             loop {
                 let piece = body.read(&mut buffer).map(|count| buffer[..count].to_vec()).map_err(|error| {
-                    Failure::Busy(format!("the download broke off ({})", cause_of(&error)), None)
+                    Failure::Busy(format!("the download was interrupted ({})", cause_of(&error)), None)
                 });
                 let is_last = !piece.as_ref().is_ok_and(|piece| !piece.is_empty());
                 send_piece.send(piece).ok()?;

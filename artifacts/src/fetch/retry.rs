@@ -76,7 +76,7 @@ pub(super) fn persist<T>(
             Err(Failure::Local(error)) => return Err(error),
             Err(Failure::Missing) => return Err(Error::Unavailable(format!("{host} does not have {what}"))),
             Err(Failure::Refused(cause)) => {
-                return Err(Error::Unavailable(format!("{host} refuses {what}: {cause}")));
+                return Err(Error::Unavailable(format!("{host} rejected the request for {what}: {cause}")));
             }
             Err(Failure::Denied(cause)) => {
                 return Err(Error::Denied { what: what.to_owned(), host: host.to_owned(), cause });
@@ -103,7 +103,7 @@ pub(super) fn persist<T>(
         };
         if pause > LONGEST_PAUSE {
             return Err(outage(format!(
-                "{cause}, and it asks to wait for {} min",
+                "{cause}, and the server asks to wait for {} min",
                 pause.as_secs().div_ceil(60)
             )));
         }

@@ -64,7 +64,7 @@ fn link_is_no_program() {
     let file = file.to_str().unwrap();
     for link in [Member::Symlink("coredns", file), Member::HardLink("coredns", file)] {
         sandbox.mirror.publish(COREDNS, &tar(&[link]));
-        assert_says(sandbox.run(coredns).unwrap_err(), "found no coredns");
+        assert_says(sandbox.run(coredns).unwrap_err(), "does not contain the binary coredns");
     }
 }
 

@@ -138,7 +138,7 @@ fn missing_second_image_leads_to_a_build_too() {
 fn full_disk_and_wrong_password_of_the_proxy_are_not_tried_again() {
     for (message, part) in [
         ("writing blob: write /tmp/oci1: no space left on device".into(), "no space left"),
-        (format!("{PING}: Proxy Authentication Required"), "Check the user and password"),
+        (format!("{PING}: Proxy Authentication Required"), "Check the username and password"),
     ] {
         let sandbox = Sandbox::with_go();
         sandbox.skopeo("[ $call -gt 1 ]", &message);

@@ -53,7 +53,7 @@ fn only_complete_packs_of_this_format_are_unpacked() {
     let (complete, later) = (zstd(&tar(&RELEASE)), zstd(&tar(&[Member::File("format", b"2\n")])));
     sandbox.mirror.publish("other.tar.zst", &zstd(&tar(&[Member::File("notes", b"")])));
     sandbox.mirror.put("later.tar.zst", &later[..]);
-    assert_says(error(format!("{}/other.tar.zst", sandbox.mirror.url)), "is no packed release");
+    assert_says(error(format!("{}/other.tar.zst", sandbox.mirror.url)), "is not a packed release");
     assert_says(error(format!("{}/later.tar.zst", sandbox.mirror.url)), "cannot download the checksum");
 
     sandbox.write("later.tar.zst", later);

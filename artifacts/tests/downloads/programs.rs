@@ -91,7 +91,7 @@ fn programs_come_from_their_official_releases_once() {
             );
         }
         let steps = sandbox.screen.steps();
-        assert!(steps.ends_with("downloading the official release"), "{steps}");
+        assert!(steps.ends_with("downloading the official binaries"), "{steps}");
         sandbox.mirror.forget_requests();
         sandbox.screen.clear();
         assert_eq!(sandbox.run(|session| program.get(session, VERSION)).unwrap(), folder);
@@ -155,7 +155,7 @@ fn missing_release_leads_to_the_next_sources() {
     let etcd = |sandbox: &Sandbox| sandbox.run(|session| Program::Etcd.get(session, VERSION)).unwrap_err();
     assert_says(etcd(&sandbox), "micromamba is not installed; Go is not installed");
     sandbox.set("SEEDBED_SOURCES", "official");
-    let reasons = "does not have etcd-v1.2.3-linux-amd64.tar.gz; SEEDBED_SOURCES lacks 'conda-forge'; SEEDBED_SOURCES lacks 'source'";
+    let reasons = "does not have etcd-v1.2.3-linux-amd64.tar.gz; SEEDBED_SOURCES does not include 'conda-forge'; SEEDBED_SOURCES does not include 'source'";
     assert_says(etcd(&sandbox), reasons);
     sandbox.set("SEEDBED_SOURCES", "official github");
     assert_says(etcd(&sandbox), "SEEDBED_SOURCES: found 'github'");
@@ -187,9 +187,9 @@ fn archive_without_a_checksum_or_its_program_is_refused() {
     sandbox.mirror.put(COREDNS, archive::of(&["coredns"]));
     assert!(matches!(sandbox.run(coredns), Err(Error::NoChecksum { .. })));
     sandbox.mirror.put(&format!("{COREDNS}.sha256"), "<html>Please log in</html>");
-    assert_says(sandbox.run(coredns).unwrap_err(), "found none in");
+    assert_says(sandbox.run(coredns).unwrap_err(), "is not listed in");
     sandbox.mirror.publish(COREDNS, &archive::of(&["README.md"]));
-    assert_says(sandbox.run(coredns).unwrap_err(), "found no coredns");
+    assert_says(sandbox.run(coredns).unwrap_err(), "does not contain the binary coredns");
     sandbox.assert_nothing_chosen();
 }
 
@@ -200,11 +200,11 @@ fn newest_patch_comes_from_the_server_or_else_from_the_pins() {
     let known = pinned("KUBERNETES").unwrap();
     let minor = known[1..].rsplit_once('.').unwrap().0;
     assert_eq!(newest(minor).unwrap(), known);
-    assert_says(newest("1.2").unwrap_err(), "name the patch, such as 1.2.0");
+    assert_says(newest("1.2").unwrap_err(), "specify the full version, such as 1.2.0");
     sandbox.mirror.put("dl.k8s.io/release/stable-1.2.txt", "v1.2.3\n");
     assert_eq!(newest("1.2").unwrap(), VERSION);
     sandbox.mirror.put("dl.k8s.io/release/stable-1.2.txt", "v1.2.3/../..");
-    assert_says(newest("1.2").unwrap_err(), "name the patch");
+    assert_says(newest("1.2").unwrap_err(), "specify the full version");
     sandbox.mirror.fail("", ALWAYS, Fault::Status("503 Service Unavailable"));
     assert!(matches!(newest(minor), Err(Error::Outage { .. })), "an outage does not choose an older patch");
 }

@@ -60,7 +60,7 @@ fn wrong_password_starts_no_build() {
         sandbox.set("SEEDBED_FILE_MIRROR", format!("{mirror}://me:hunter2@mirror.invalid"));
         sandbox.set("all_proxy", with_password(&sandbox.mirror.url));
         sandbox.mirror.fail("", ALWAYS, Fault::Status(status));
-        assert_fails_discreetly(&sandbox, sandbox.run(coredns), "Check the user and password");
+        assert_fails_discreetly(&sandbox, sandbox.run(coredns), "Check the username and password");
         assert_eq!(sandbox.mirror.requests("").len(), 1);
         sandbox.assert_nothing_chosen();
     }
@@ -84,15 +84,15 @@ fn no_failure_of_a_download_shows_the_password() {
     sandbox.mirror.put(COREDNS, "other");
     assert_fails_discreetly(&sandbox, sandbox.run(coredns), "found the SHA-256");
     sandbox.mirror.put(&format!("{COREDNS}.sha256"), "");
-    assert_fails_discreetly(&sandbox, sandbox.run(coredns), "found none in");
+    assert_fails_discreetly(&sandbox, sandbox.run(coredns), "is not listed in");
 }
 
 #[test]
 fn no_mistake_in_an_address_shows_the_password() {
     for (variable, value, part) in [
-        ("SEEDBED_FILE_MIRROR", "http://me:hunter2@127.0.0.1:port", "no valid URL"),
-        ("SEEDBED_FILE_MIRROR", "htp://me:hunter2@127.0.0.1", "no valid URL"),
-        ("http_proxy", "http://me:hunter2@127.0.0.1:port", "http_proxy: found no URL"),
+        ("SEEDBED_FILE_MIRROR", "http://me:hunter2@127.0.0.1:port", "invalid URL"),
+        ("SEEDBED_FILE_MIRROR", "htp://me:hunter2@127.0.0.1", "invalid URL"),
+        ("http_proxy", "http://me:hunter2@127.0.0.1:port", "http_proxy is not a valid URL"),
     ] {
         let mut sandbox = Sandbox::new();
         sandbox.set(variable, value);
@@ -122,7 +122,7 @@ fn mirror_may_lack_its_scheme() {
 fn mirror_may_be_a_folder() {
     let mut sandbox = Sandbox::new();
     sandbox.set("SEEDBED_FILE_MIRROR", format!("file://{}", sandbox.path("usb stick").display()));
-    assert_says(sandbox.run(coredns).unwrap_err(), "the mirror's folder does not have coredns");
+    assert_says(sandbox.run(coredns).unwrap_err(), "the mirror's directory does not have coredns");
     let content = archive::of(&["coredns"]);
     sandbox.write(&format!("usb stick/{COREDNS}.sha256"), sha256(&content));
     sandbox.write(&format!("usb stick/{COREDNS}"), content);
@@ -149,7 +149,7 @@ fn server_needs_a_trusted_certificate() {
     sandbox.set("SEEDBED_FILE_MIRROR", with_password(&url));
     assert_fails_discreetly(&sandbox, sandbox.run(coredns), "invalid peer certificate");
     sandbox.set("CURL_CA_BUNDLE", sandbox.write("ca.pem", ""));
-    assert_says(sandbox.run(coredns).unwrap_err(), "CURL_CA_BUNDLE: found no certificate");
+    assert_says(sandbox.run(coredns).unwrap_err(), "contains no certificates");
     assert_eq!(sandbox.mirror.requests(""), []);
     sandbox.write("ca.pem", certificate);
     sandbox.run(coredns).unwrap();

@@ -34,7 +34,7 @@ fn two_sessions_download_once() {
         let first = scope.spawn(|| sandbox.run(coredns));
         wait_until("the first downloads", || !sandbox.mirror.requests("GET .tgz").is_empty());
         let second = scope.spawn(|| Session::run(&sandbox.settings()?, &screen, coredns));
-        wait_until("the second waits", || screen.all().contains("waiting for the process"));
+        wait_until("the second waits", || screen.all().contains("waiting for another process"));
         sandbox.mirror.release();
         assert_eq!(first.join().unwrap().unwrap(), second.join().unwrap().unwrap());
     });

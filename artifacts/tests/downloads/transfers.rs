@@ -35,7 +35,7 @@ fn broken_download_continues_also_in_the_next_run() {
     sandbox.mirror.fail(ARCHIVE, 6, Fault::BreakAfter(100));
     assert_says(
         sandbox.run(coredns).unwrap_err(),
-        "5 attempts failed, the last with: the download broke off",
+        "5 attempts failed, the last with: the download was interrupted",
     );
     sandbox.run(coredns).unwrap();
     assert_eq!(sandbox.mirror.starts(ARCHIVE), [0, 100, 200, 300, 400, 500, 600]);
