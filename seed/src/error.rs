@@ -19,7 +19,7 @@ pub enum Error {
         source: io::Error,
     },
     /// A program could not be started.
-    #[error("failed to start {program}: {source}; `kubectl seedbed doctor` names missing programs")]
+    #[error("failed to start {program}: {source}; `kubectl seedbed doctor` lists missing packages")]
     Start {
         program: String,
         /// The operating system's error.
@@ -27,7 +27,7 @@ pub enum Error {
         source: io::Error,
     },
     /// A program failed.
-    #[error("failed to {purpose}: `{command}` ended with {status}: {output}")]
+    #[error("failed to {purpose}: `{command}` failed ({status}): {output}")]
     Command {
         /// Why the program was run, such as `start the storage pool`.
         purpose: String,
@@ -38,7 +38,7 @@ pub enum Error {
         /// The last lines of the output.
         output: String,
     },
-    /// An argument, or something on the machine, is not as expected.
+    /// A value is wrong.
     #[error("{what}: found {found}, expected {expected}")]
     Unexpected {
         what: String,
@@ -47,6 +47,9 @@ pub enum Error {
         /// What was expected, and what to do about it.
         expected: String,
     },
+    /// A failure that needs no variant of its own. The text says what failed, why, and what to do.
+    #[error("{0}")]
+    Message(String),
     /// Something did not happen in time.
     #[error("{what} within {} s: {found}; see {}", timeout.as_secs(), log.display())]
     TimedOut {
@@ -59,7 +62,7 @@ pub enum Error {
         log: PathBuf,
     },
     /// A removal was not complete.
-    #[error("failed to remove {what} completely: found {}", remaining.join(", "))]
+    #[error("failed to remove {what} completely; still present: {}", remaining.join(", "))]
     NotRemoved {
         /// What was to be removed.
         what: String,
@@ -82,6 +85,10 @@ impl Error {
     pub(crate) fn file(operation: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |source| Self::File { operation, path, source }
+    }
+
+    pub(crate) fn message(text: impl Into<String>) -> Self {
+        Self::Message(text.into())
     }
 
     pub(crate) fn unexpected(

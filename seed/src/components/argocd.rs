@@ -89,13 +89,9 @@ impl Instance {
     pub fn check_repository(&self, wanted: &Repository) -> Result<()> {
         let wanted = &wanted.url;
         match self.repository()?.map(|found| found.url) {
-            Some(found) if found != *wanted => Err(Error::unexpected(
-                format!("the repository of the instance {self}"),
-                found,
-                format!(
-                    "{wanted}, as requested: run `kubectl seedbed up --no-gitops` first, which keeps all clusters"
-                ),
-            )),
+            Some(found) if found != *wanted => Err(Error::message(format!(
+                "the instance {self} already follows the repository {found}: to switch to {wanted}, run `kubectl seedbed up --no-gitops` first, which keeps all clusters"
+            ))),
             _ => Ok(()),
         }
     }

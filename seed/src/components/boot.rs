@@ -49,7 +49,7 @@ pub(crate) fn disable(instance: &Instance) -> Result<()> {
 }
 
 fn systemctl(arguments: &[&str]) -> Result<()> {
-    let purpose = "change the service that starts the instance when the machine boots";
+    let purpose = "change the service that starts the instance at boot";
     command::run(purpose, Command::new("systemctl").args(arguments)).map(drop)
 }
 

@@ -29,7 +29,7 @@ pub fn checked(reference: &str) -> Result<String> {
         return Ok(name);
     }
     let expected = "a name such as web:dev or registry.example/team/web:1.2, in lower case before the tag";
-    Err(Error::unexpected("the name of the image", format!("{reference:?}"), expected))
+    Err(Error::message(format!("invalid image name {reference:?}: expected {expected}")))
 }
 
 /// Returns the name of an image that has only this ID. No registry can have it.

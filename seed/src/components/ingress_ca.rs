@@ -72,11 +72,9 @@ impl Instance {
 fn mkcert(dir: &Path, action: &str) -> Result<()> {
     let mut command = Command::new("mkcert");
     command.arg(action).env("CAROOT", dir);
-    match command::run("change the certificate authorities that this machine trusts", &mut command) {
-        Err(Error::Start { .. }) => Err(Error::unexpected(
-            "mkcert",
-            "no such program",
-            "the packages mkcert and, for browsers, libnss3-tools or nss-tools; see https://github.com/FiloSottile/mkcert",
+    match command::run("change the certificate authorities that this computer trusts", &mut command) {
+        Err(Error::Start { .. }) => Err(Error::message(
+            "mkcert is not installed: install the package mkcert and, for browsers, libnss3-tools or nss-tools; see https://github.com/FiloSottile/mkcert",
         )),
         result => result.map(drop),
     }

@@ -138,7 +138,7 @@ pub(crate) fn wait_until_ready(instance: &Instance, settings: &Settings) -> Resu
         };
         if Instant::now() > deadline {
             return Err(Error::TimedOut {
-                what: "libvirt did not answer".to_owned(),
+                what: "libvirt did not respond".to_owned(),
                 timeout: READY_TIMEOUT,
                 found,
                 log: instance.log(machine_daemon(instance, settings.libvirt_uri()).0),
@@ -162,7 +162,7 @@ pub(crate) fn virsh(
             return error;
         }
         Error::TimedOut {
-            what: "libvirt did not answer".to_owned(),
+            what: "libvirt did not respond".to_owned(),
             timeout: CALL_TIMEOUT,
             found: format!("failed to {purpose}"),
             log: instance.log(machine_daemon(instance, settings.libvirt_uri()).0),

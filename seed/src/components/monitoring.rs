@@ -64,7 +64,7 @@ fn prometheus(instance: &Instance, settings: &Settings, monitoring: &Monitoring)
     let service = UserService::create(instance, settings, PROMETHEUS, &["data", "pages"])?;
     let source = monitoring.config.join("prometheus/alerts.yaml");
     let alerts: Value = serde_saphyr::from_str(&read(&source)?).map_err(|error| {
-        Error::unexpected(source.display().to_string(), error.to_string(), "a PrometheusRule")
+        Error::message(format!("{} is not a valid PrometheusRule: {error}", source.display()))
     })?;
     // JSON is YAML.
     let rules = service.write("rules.yaml", &alerts["spec"].to_string())?;

@@ -53,7 +53,7 @@ pub(crate) fn create(instance: &Instance, settings: &Settings) -> Result<Option<
         return Ok(None);
     }
     let Some(mkfs) = host::find("mkfs.xfs") else {
-        return Ok(Some("mkfs.xfs of the package xfsprogs is not installed".to_owned()));
+        return Ok(Some("mkfs.xfs from the package xfsprogs is not installed".to_owned()));
     };
     let unfinished = instance.path("pool.xfs.new");
     let (size, _) = files::space(&instance.dir())?;

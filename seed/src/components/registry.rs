@@ -131,7 +131,7 @@ pub(crate) fn add_address(instance: &Instance, settings: &Settings) -> Result<()
 pub(crate) fn remove_address(instance: &Instance, settings: &Settings) -> Result<()> {
     let address = settings.registry_address().to_string();
     let addresses =
-        command::run("list the machine's addresses", Command::new("ip").args(["-brief", "address"]))?;
+        command::run("list this computer's addresses", Command::new("ip").args(["-brief", "address"]))?;
     if addresses.contains(&format!("{address}/32")) {
         change_address(instance, settings, "delete")?;
     }

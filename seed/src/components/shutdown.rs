@@ -46,7 +46,11 @@ pub(crate) fn shut_down(
         if !group.is_empty() {
             progress.update(
                 "machines",
-                &format!("cutting the power of {}, after {} s", group.join(", "), TIMEOUT.as_secs()),
+                &format!(
+                    "powering off {}, which did not shut down within {} s",
+                    group.join(", "),
+                    TIMEOUT.as_secs()
+                ),
             );
         }
     }

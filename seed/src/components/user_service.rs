@@ -46,7 +46,7 @@ impl<'a> UserService<'a> {
             files::create_dir(&dir)?;
             fs::set_permissions(&dir, Permissions::from_mode(0o700))
                 .and_then(|()| lchown(&dir, Some(service.user), Some(service.group)))
-                .map_err(Error::file("give the user", &dir))?;
+                .map_err(Error::file("change the owner of", &dir))?;
         }
         Ok(service)
     }
@@ -105,7 +105,7 @@ pub(crate) fn status_of(port: u16, path: &str) -> io::Result<u16> {
     stream.write_all(request.as_bytes())?;
     let mut line = String::new();
     BufReader::new(stream).read_line(&mut line)?;
-    line.split(' ').nth(1).and_then(|code| code.parse().ok()).ok_or_else(|| io::Error::other("no answer"))
+    line.split(' ').nth(1).and_then(|code| code.parse().ok()).ok_or_else(|| io::Error::other("no response"))
 }
 
 /// Waits until the unit answers a request for this path, at the address that the user's browser uses.
@@ -118,7 +118,7 @@ pub(crate) fn wait_until_ready(instance: &Instance, unit: &str, port: u16, path:
             Err(error) => error.to_string(),
         };
         if Instant::now() > deadline {
-            let what = format!("{unit} did not answer on 127.0.0.1:{port}");
+            let what = format!("{unit} did not respond on 127.0.0.1:{port}");
             return Err(Error::TimedOut { what, timeout: READY_TIMEOUT, found, log: instance.log(unit) });
         }
         thread::sleep(Duration::from_millis(200));

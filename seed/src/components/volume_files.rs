@@ -102,7 +102,7 @@ fn standalone_format(path: &Path) -> Result<String> {
                 || format!("the format {}", format.unwrap_or("none")),
                 |file| format!("a reference to the file {file}"),
             ),
-            "a raw or qcow2 image that stands alone",
+            "a raw or qcow2 image that does not refer to other files",
         )),
     }
 }

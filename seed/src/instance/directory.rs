@@ -27,11 +27,10 @@ impl Instance {
         if is_empty || self.settings()?.is_some() || slots::is_allocated(self.root(), self.name())? {
             return Ok(());
         }
-        Err(Error::unexpected(
-            dir.display().to_string(),
-            "a directory that Seedbed did not create, and left it alone",
-            "an instance or nothing: choose another instance or SEEDBED_STATE",
-        ))
+        Err(Error::message(format!(
+            "Seedbed did not create the directory {}, so it was not changed: choose another instance name, or set SEEDBED_STATE to another directory",
+            dir.display()
+        )))
     }
 
     /// Creates the directory of all instances, so that machines and the user can reach the files below it. A directory of the user keeps its

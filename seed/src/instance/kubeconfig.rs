@@ -87,11 +87,10 @@ pub fn read_seed(instance: &Instance) -> Result<(ClusterAccess, Option<String>)>
     let found = existing(&path)?.unwrap_or_default();
     let seed =
         accesses(&found).into_iter().find(|access| access.context == SEED_CONTEXT).ok_or_else(|| {
-            Error::unexpected(
-                path.display().to_string(),
-                "no context seed",
-                "one: `kubectl seedbed up` writes it again",
-            )
+            Error::message(format!(
+                "{} has no context \"seed\": run `kubectl seedbed up` to write it again",
+                path.display()
+            ))
         })?;
     let namespace = namespace_of(&found, &SEED_CONTEXT.into());
     Ok((seed, namespace.and_then(|namespace| namespace.as_str().map(str::to_owned))))
@@ -119,7 +118,7 @@ fn write(
 ) -> Result<()> {
     let path = instance.kubeconfig();
     let text = serde_saphyr::to_string(&merge(all, existing, current))
-        .map_err(|error| Error::unexpected(path.display().to_string(), error.to_string(), "YAML"))?;
+        .map_err(|error| Error::message(format!("failed to write {} as YAML: {error}", path.display())))?;
     files::write_for_owner(&path, text.as_bytes(), files::SECRET).map(drop)
 }
 
@@ -129,11 +128,10 @@ fn existing(path: &Path) -> Result<Option<Value>> {
     match fs::read_to_string(path) {
         Ok(text) => Ok(serde_saphyr::from_str(&text).ok()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(Error::unexpected(
-            path.display().to_string(),
-            "the kubeconfig of another user",
-            "yours: run this command with sudo, or take the instance over with `kubectl seedbed up`",
-        )),
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(Error::message(format!(
+            "the kubeconfig {} belongs to another user: run this command with sudo, or take over the instance with `kubectl seedbed up`",
+            path.display()
+        ))),
         Err(error) => Err(Error::file("read", path)(error)),
     }
 }

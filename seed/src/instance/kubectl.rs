@@ -177,8 +177,9 @@ fn parse_objects(purpose: &str, text: &str) -> Result<Vec<Value>> {
 }
 
 fn parse(purpose: &str, text: &str) -> Result<Value> {
-    serde_json::from_str(text)
-        .map_err(|error| Error::unexpected(purpose, error.to_string(), "JSON from kubectl"))
+    serde_json::from_str(text).map_err(|error| {
+        Error::message(format!("failed to {purpose}: kubectl printed invalid JSON: {error}"))
+    })
 }
 
 #[cfg(test)]

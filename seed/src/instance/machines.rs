@@ -67,7 +67,9 @@ impl FromStr for MachineType {
             "kvm" => Ok(Self::Kvm),
             "container" => Ok(Self::Container),
             "emulated" => Ok(Self::Emulated),
-            _ => Err(Error::unexpected("the machine type", text, "`kvm`, `container` or `emulated`")),
+            _ => Err(Error::message(format!(
+                "invalid machine type \"{text}\": expected `kvm`, `container` or `emulated`"
+            ))),
         }
     }
 }
@@ -107,11 +109,10 @@ pub(crate) fn check_pool_path(pool: &Path, remedy: &str) -> Result<()> {
     if length <= MAX_POOL_PATH_BYTES {
         return Ok(());
     }
-    Err(Error::unexpected(
-        format!("the path {} for container machines", pool.display()),
-        format!("{length} bytes"),
-        format!("at most {MAX_POOL_PATH_BYTES}: choose {remedy}"),
-    ))
+    Err(Error::message(format!(
+        "the path {} is too long for container machines ({length} bytes, at most {MAX_POOL_PATH_BYTES} allowed): choose {remedy}",
+        pool.display()
+    )))
 }
 
 /// Loads the kernel module that Services need on container machines, because containers cannot load it. The
@@ -130,20 +131,14 @@ fn decide(requested: Option<MachineType>, kvm: Option<&Kvm>, has_lxc: bool) -> R
     let machines = |type_, reason: String| Ok(MachineChoice { type_, reason });
     match requested {
         // The instance would keep nodes without isolation until `down`.
-        None | Some(MachineType::Kvm) if kvm.is_some_and(Kvm::is_undecided) => Err(Error::unexpected(
-            "KVM",
-            found,
-            "a guest that boots; try again when the machine is less busy and no other hypervisor runs, or choose `--machines container` or `--machines emulated`",
-        )),
-        Some(MachineType::Kvm) if !works => Err(Error::unexpected(
-            "KVM",
-            found,
-            "a guest that boots; use `--machines container` or `--machines emulated` on this machine",
-        )),
-        Some(MachineType::Container) if !has_lxc => Err(Error::unexpected(
-            "libvirt's LXC driver",
-            "no libvirt_lxc",
-            "the package libvirt-daemon-driver-lxc: run `kubectl seedbed doctor`",
+        None | Some(MachineType::Kvm) if kvm.is_some_and(Kvm::is_undecided) => Err(Error::message(format!(
+            "cannot determine whether KVM works: {found}. Try again when this computer is less busy and no other hypervisor is running, or use `--machines container` or `--machines emulated`"
+        ))),
+        Some(MachineType::Kvm) if !works => Err(Error::message(format!(
+            "KVM does not work here: {found}. Use `--machines container` or `--machines emulated`"
+        ))),
+        Some(MachineType::Container) if !has_lxc => Err(Error::message(
+            "container machines need libvirt's LXC driver (libvirt_lxc), which is not installed: install the package libvirt-daemon-driver-lxc, or run `kubectl seedbed doctor` for details",
         )),
         Some(type_) => machines(type_, "as requested".to_owned()),
         None if works => machines(MachineType::Kvm, found.to_owned()),
@@ -160,7 +155,7 @@ mod tests {
     use super::*;
 
     fn kvm(works: bool) -> Kvm {
-        Kvm::found(works, "a guest ended early")
+        Kvm::found(works, "a guest exited early")
     }
 
     #[test]
@@ -168,16 +163,16 @@ mod tests {
         let chosen = |works, has_lxc| decide(None, Some(&kvm(works)), has_lxc).unwrap();
         assert_eq!(chosen(true, true).type_, MachineType::Kvm);
         assert_eq!(chosen(false, true).type_, MachineType::Container);
-        assert!(chosen(false, true).reason.contains("a guest ended early"));
+        assert!(chosen(false, true).reason.contains("a guest exited early"));
         assert_eq!(chosen(false, false).type_, MachineType::Emulated);
     }
 
     #[test]
     fn passing_failure_of_kvm_chooses_no_type() {
         let busy =
-            Kvm::found(false, "a guest ended early: failed to initialize kvm: Device or resource busy");
+            Kvm::found(false, "a guest exited early: failed to initialize kvm: Device or resource busy");
         let error = decide(None, Some(&busy), true).unwrap_err().to_string();
-        assert!(error.contains("try again") && error.contains("--machines container"), "{error}");
+        assert!(error.contains("Try again") && error.contains("--machines container"), "{error}");
     }
 
     #[test]

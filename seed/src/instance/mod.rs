@@ -73,7 +73,9 @@ impl FromStr for LibvirtMode {
             "system" => Ok(Self::System),
             "namespace" => Ok(Self::Namespace),
             "none" => Ok(Self::None),
-            _ => Err(Error::unexpected("SEEDBED_LIBVIRT", text, "`system`, `namespace` or `none`")),
+            _ => Err(Error::message(format!(
+                "invalid libvirt mode \"{text}\" (--libvirt or SEEDBED_LIBVIRT): expected `system`, `namespace` or `none`"
+            ))),
         }
     }
 }
@@ -201,18 +203,15 @@ impl Instance {
             || name.starts_with('-')
             || name.ends_with('-')
         {
-            return Err(Error::unexpected(
-                "the instance's name (SEEDBED_INSTANCE)",
-                format!("{name:?}"),
-                "1 to 32 lowercase letters, digits and hyphens, without a hyphen at the start or end",
-            ));
+            return Err(Error::message(format!(
+                "invalid instance name {name:?} (--instance or SEEDBED_INSTANCE): expected 1 to 32 lowercase letters, digits and hyphens, without a hyphen at the start or end"
+            )));
         }
         if !root.is_absolute() {
-            return Err(Error::unexpected(
-                "the directory of instances (SEEDBED_STATE)",
-                root.display().to_string(),
-                "an absolute path",
-            ));
+            return Err(Error::message(format!(
+                "invalid SEEDBED_STATE \"{}\": expected an absolute path",
+                root.display()
+            )));
         }
         Ok(Self { name: name.to_owned(), root: root.to_owned() })
     }
@@ -304,11 +303,10 @@ impl Instance {
     pub fn settings(&self) -> Result<Option<Settings>> {
         let path = self.path(SETTINGS_FILE);
         match files::read_json::<StoredVersion>(&path)?.and_then(|stored| stored.format_version) {
-            Some(found) if found > FORMAT_VERSION => Err(Error::unexpected(
-                path.display().to_string(),
-                format!("format version {found}, and changed nothing"),
-                format!("at most {FORMAT_VERSION}: use the newer release of Seedbed that wrote it"),
-            )),
+            Some(found) if found > FORMAT_VERSION => Err(Error::message(format!(
+                "{} has format version {found}, but this plugin supports at most {FORMAT_VERSION}, so nothing was changed: use the newer Seedbed version that wrote it",
+                path.display()
+            ))),
             _ => files::read_json(&path),
         }
     }
@@ -331,11 +329,10 @@ impl Instance {
     /// Reads the instance's settings. Fails if the instance does not exist.
     pub fn existing_settings(&self) -> Result<Settings> {
         self.settings()?.ok_or_else(|| {
-            Error::unexpected(
-                format!("the instance {self}"),
-                format!("no settings in {}", self.dir().display()),
-                "an existing instance: run `kubectl seedbed up`",
-            )
+            Error::message(format!(
+                "the instance {self} does not exist in {}: run `kubectl seedbed up` to create it",
+                self.dir().display()
+            ))
         })
     }
 
@@ -343,13 +340,10 @@ impl Instance {
     pub(crate) fn load_or_create_settings(&self, requested: Option<LibvirtMode>) -> Result<Settings> {
         if let Some(settings) = self.settings()? {
             return match requested {
-                Some(mode) if mode != settings.mode => Err(Error::unexpected(
-                    format!("the instance {self}"),
-                    format!("libvirt mode `{}`", settings.mode),
-                    format!(
-                        "`{mode}`, as requested: run `kubectl seedbed down` first, or use another instance"
-                    ),
-                )),
+                Some(mode) if mode != settings.mode => Err(Error::message(format!(
+                    "the instance {self} uses libvirt mode `{}`, which cannot be changed to `{mode}`: run `kubectl seedbed down` first, or use another instance",
+                    settings.mode
+                ))),
                 _ => Ok(settings),
             };
         }
@@ -372,13 +366,10 @@ impl Instance {
         choose: impl FnOnce() -> Result<MachineChoice>,
     ) -> Result<Settings> {
         match (&settings.machines, requested) {
-            (Some(existing), Some(requested)) if existing.type_ != requested => Err(Error::unexpected(
-                format!("the instance {self}"),
-                format!("{}", existing.type_),
-                format!(
-                    "{requested}, as requested: run `kubectl seedbed down` first, or use another instance"
-                ),
-            )),
+            (Some(existing), Some(requested)) if existing.type_ != requested => Err(Error::message(format!(
+                "the instance {self} uses {}, which cannot be changed to {requested}: run `kubectl seedbed down` first, or use another instance",
+                existing.type_
+            ))),
             (Some(_), _) => Ok(settings),
             (None, _) => {
                 let settings = Settings { machines: Some(choose()?), ..settings };

@@ -60,14 +60,10 @@ pub(crate) fn keep_seed(instance: &Instance, requested: &Path, plugin: &Path) ->
     } else if version_of(&instance.programs_dir().join("kube-apiserver")).ok().as_ref()
         != Some(&newest.version)
     {
-        return Err(Error::unexpected(
-            format!("the Kubernetes version of the instance {instance}"),
-            version,
-            format!(
-                "{found} or later, because {found} has written the seed's data and its programs were deleted: add `--release {found}`",
-                found = newest.version
-            ),
-        ));
+        return Err(Error::message(format!(
+            "the instance {instance} cannot use Kubernetes {version}, because {found} wrote the seed cluster's data and its binaries were deleted: add `--release {found}`, or a later version",
+            found = newest.version
+        )));
     }
     keep(instance, plugin, PLUGIN)?;
     files::create_dir(&instance.bin_dir())?;

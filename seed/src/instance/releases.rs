@@ -41,7 +41,10 @@ pub(crate) fn copy(source: &Path, parent: &Path, url: impl Fn(&Path) -> String) 
     let file = source.join(OBJECT_FILE);
     let mut release: Value = files::read_json(&file)?.unwrap_or_default();
     let Some(name) = release["metadata"]["name"].as_str().filter(|name| is_name(name)) else {
-        return Err(Error::unexpected(file.display().to_string(), "no release", "a name such as v1.35.4"));
+        return Err(Error::message(format!(
+            "{} is not a KubernetesRelease with a name such as v1.35.4",
+            file.display()
+        )));
     };
     let dir = parent.join(name);
     files::create_dir(&dir)?;

@@ -119,14 +119,11 @@ impl SlotRegistry {
         }
         let allocated: Vec<_> = self.allocated.values().copied().collect();
         let Some(slot) = usable.find(|slot| !allocated.contains(slot)) else {
-            return Err(Error::unexpected(
-                "the ports and address ranges of this machine",
-                format!("{} instances and no free slot", allocated.len()),
-                format!(
-                    "a free one of {MAX_SLOTS} slots: stop instances that are not needed (see {})",
-                    self.path.display()
-                ),
-            ));
+            return Err(Error::message(format!(
+                "no free ports and address ranges for another instance ({} of {MAX_SLOTS} slots are used by instances): remove instances that you do not need with `kubectl seedbed down` (see {})",
+                allocated.len(),
+                self.path.display()
+            )));
         };
         self.allocated.insert(instance.to_owned(), slot);
         files::write_json(&self.path, &self.allocated)?;
@@ -176,7 +173,7 @@ mod tests {
         let slot = SlotRegistry::open(&root).unwrap().allocate_from("a", 3..MAX_SLOTS).unwrap();
         assert_eq!(slot, 3);
         let error = SlotRegistry::open(&root).unwrap().allocate_from("b", 3..4).unwrap_err();
-        assert!(error.to_string().contains("stop instances"), "{error}");
+        assert!(error.to_string().contains("remove instances"), "{error}");
     }
 
     #[test]

@@ -99,11 +99,11 @@ impl Instance {
         let stopped = SupervisorHandle::new(self).stop()?;
         let outcome = match stopped {
             0 => Outcome::Unchanged("none were running".to_owned()),
-            _ => Outcome::Changed("stopped the operator, the seed and their supervisor".to_owned()),
+            _ => Outcome::Changed("stopped the operator, the seed cluster and their supervisor".to_owned()),
         };
         progress.finish("processes", &outcome);
         if self.distrust_ingress_ca()? {
-            let what = "this machine no longer trusts the certificate authority of the instance";
+            let what = "this computer no longer trusts the certificate authority of the instance";
             progress.finish("trust", &Outcome::Changed(what.to_owned()));
         }
         hosts_file::select(self, None)?;
@@ -253,7 +253,7 @@ fn list_clusters(instance: &Instance, kubectl: &Kubectl) -> Result<Vec<Value>> {
         };
         if Instant::now() > deadline {
             return Err(Error::TimedOut {
-                what: "the seed did not list its clusters (`kubectl seedbed down --force` removes the instance anyway)"
+                what: "the seed cluster did not list its clusters (`kubectl seedbed down --force` removes the instance anyway)"
                     .to_owned(),
                 timeout: READY_TIMEOUT,
                 found,
@@ -355,7 +355,7 @@ mod tests {
         fs::write(instance.path("instance.json"), r#"{"formatVersion": 2, "mode": {"kind": "new"}}"#)
             .unwrap();
         let error = instance.down(DownOptions::default(), &mut NoProgress).unwrap_err().to_string();
-        assert!(error.contains("format version 2") && error.contains("newer release"), "{error}");
+        assert!(error.contains("format version 2") && error.contains("newer Seedbed version"), "{error}");
         assert!(instance.path("instance.json").exists());
     }
 }

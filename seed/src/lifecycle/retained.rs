@@ -29,11 +29,10 @@ impl Instance {
         if retaining.is_empty() {
             return Ok(());
         }
-        Err(Error::unexpected(
-            format!("the instance {self}"),
-            format!("clusters with `deletionPolicy: Retain` ({}), and deleted nothing", retaining.join(", ")),
-            "none, because `kubectl seedbed down` would delete their disks. Set the policy to `Delete`, or keep everything with `kubectl seedbed stop`",
-        ))
+        Err(Error::message(format!(
+            "nothing was deleted, because the instance {self} has clusters with `deletionPolicy: Retain` ({}), and `kubectl seedbed down` would delete their disks. Set the policy to `Delete`, or keep everything with `kubectl seedbed stop`",
+            retaining.join(", ")
+        )))
     }
 
     /// Names the snapshots that the instance's removal deletes. Fails if it `asks`, and the user wants to keep them.
@@ -49,17 +48,15 @@ impl Instance {
             return Ok(());
         }
         let warning = format!(
-            "warning: removing the instance deletes {names}; `kubectl seedbed snapshot export NAME` keeps one in a file"
+            "warning: removing the instance deletes {names}; `kubectl seedbed snapshot export NAME` saves a snapshot to a file"
         );
         progress.finish("snapshots", &Outcome::Changed(warning));
         if !asks || progress.may_continue("Remove the instance with these snapshots?") {
             return Ok(());
         }
-        Err(Error::unexpected(
-            format!("the instance {self}"),
-            "snapshots that you want to keep, and deleted nothing",
-            "none: export or delete them first",
-        ))
+        Err(Error::message(format!(
+            "canceled, and nothing was deleted: export or delete the snapshots of the instance {self} first"
+        )))
     }
 
     /// Fails if machines are left that the instance's removal would destroy. With `force`, only reports the machines that the instance's own
@@ -91,13 +88,10 @@ impl Instance {
         } else {
             "`virsh undefine …`"
         };
-        Error::unexpected(
-            format!("libvirt of the instance {self}"),
-            format!("machines without a cluster: {}", machines.join(", ")),
-            format!(
-                "none, because `kubectl seedbed down` would delete their disks. Clusters with `deletionPolicy: Retain` leave such machines. Remove them with {remedy}"
-            ),
-        )
+        Error::message(format!(
+            "the instance {self} has machines without a cluster: {}. Clusters with `deletionPolicy: Retain` leave such machines behind, and `kubectl seedbed down` would delete their disks. Remove them with {remedy}",
+            machines.join(", ")
+        ))
     }
 }
 

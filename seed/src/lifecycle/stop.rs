@@ -23,7 +23,7 @@ impl Instance {
             // The operator would start the machines again.
             let result = self.without_unit(OPERATOR_UNIT, || shutdown::shut_down(self, &settings, progress));
             if let Err(error) = result {
-                progress.update("machines", &format!("cutting their power: {error}"));
+                progress.update("machines", &format!("powering them off: {error}"));
             }
         }
         let mut stopped = SupervisorHandle::new(self).stop()? > 0;
@@ -48,11 +48,9 @@ impl Instance {
         if !Namespaces::new(self).contain_this_process() {
             return Ok(());
         }
-        Err(Error::unexpected(
-            "this shell",
-            format!("the network namespace of the instance {self}"),
-            "a shell outside of it: leave `kubectl seedbed shell`, and run the command again",
-        ))
+        Err(Error::message(format!(
+            "this shell runs inside the network namespace of the instance {self}: leave `kubectl seedbed shell`, and run the command again"
+        )))
     }
 
     /// Stops everything if the file system of the storage pool has shut down, so that the next start mounts it again.

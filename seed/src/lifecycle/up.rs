@@ -95,7 +95,7 @@ impl Instance {
         self.check_dir_is_ours()?;
         if let Some(root) = self.prepare_root()? {
             let root = root.display();
-            progress.update("instance", &format!("only its owner may enter {root}; if the machine's libvirt cannot read disks there, run `chmod o+x {root}`"));
+            progress.update("instance", &format!("only its owner can access {root}; if the system's libvirt cannot read disks there, run `chmod o+x {root}`"));
         }
         let _lock = self.lock_and_report(progress)?;
         if let Some(gitops) = &options.gitops {
@@ -267,7 +267,7 @@ impl UpRun<'_> {
         }
         units.extend(registry::units(self.instance, self.settings)?);
         units.extend(registry_cache::units(self.instance, self.settings)?);
-        let mut daemon = "this machine's libvirt";
+        let mut daemon = "this computer's libvirt";
         if self.settings.mode == LibvirtMode::Namespace {
             units.extend(libvirt::units(self.instance)?);
             units.push(outbound::unit(self.instance)?);
@@ -277,7 +277,7 @@ impl UpRun<'_> {
         self.started_units = self.supervise(&units)?;
         libvirt::wait_until_ready(self.instance, self.settings)?;
         let changed = self.started_units.iter().any(|unit| libvirt::is_daemon(unit));
-        Ok(Outcome::new(changed, format!("{daemon} answers at {}", self.settings.libvirt_uri())))
+        Ok(Outcome::new(changed, format!("{daemon} is running at {}", self.settings.libvirt_uri())))
     }
 
     /// Starts the simulator and the control plane in parallel.
@@ -435,7 +435,7 @@ impl UpRun<'_> {
     fn boot(&self) -> Outcome {
         match boot::enable(self.instance) {
             Ok((changed, service)) => {
-                Outcome::new(changed, format!("{service} starts this instance when the machine boots"))
+                Outcome::new(changed, format!("{service} starts this instance when this computer boots"))
             }
             // The user has to see this line.
             Err(error) => Outcome::Changed(format!(

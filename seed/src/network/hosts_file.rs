@@ -47,15 +47,17 @@ impl Instance {
             return Ok(());
         }
         if let Some(found) = write_protection(&path) {
-            let expected = if names.is_empty() {
+            let remedy = if names.is_empty() {
                 format!(
-                    "a writable one: make it writable, or delete the lines that end with `# seedbed {range}`, and try again"
+                    "make it writable, or delete the lines that end with `# seedbed {range}`, and try again"
                 )
             } else {
-                "a writable one: make it writable, or choose another with `kubectl seedbed up --hosts-file`"
-                    .to_owned()
+                "make it writable, or choose another file with `kubectl seedbed up --hosts-file`".to_owned()
             };
-            return Err(Error::unexpected(path.display().to_string(), found, expected));
+            return Err(Error::message(format!(
+                "cannot update {}, because it is {found}: {remedy}",
+                path.display()
+            )));
         }
         rewrite(&path, &range, names).map_err(Error::file("write names to", path))
     }
@@ -111,7 +113,7 @@ fn open_locked(path: &Path) -> io::Result<File> {
             Ok(()) if files::is_at(&file, path) => return Ok(file),
             Err(TryLockError::Error(error)) => return Err(error),
             _ if Instant::now() > deadline => {
-                return Err(io::Error::other("another program keeps it locked"));
+                return Err(io::Error::other("another process keeps it locked"));
             }
             _ => thread::sleep(Duration::from_millis(10)),
         }
@@ -231,7 +233,7 @@ mod tests {
         fs::set_permissions(&file, fs::Permissions::from_mode(0o444)).unwrap();
         select(&instance, Some(&file)).unwrap();
         let error = instance.publish_names(&names("a.seedbed")).unwrap_err().to_string();
-        assert!(error.contains(&format!("{}: found a read-only file", file.display())), "{error}");
+        assert!(error.contains(&format!("{}, because it is a read-only file", file.display())), "{error}");
         select(&instance, None).unwrap();
         assert_eq!(fs::read_to_string(&file).unwrap(), "::1 localhost\n");
     }

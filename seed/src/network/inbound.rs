@@ -76,7 +76,7 @@ fn exists(interface: &str) -> bool {
 }
 
 fn ip(arguments: &[&str]) -> Result<()> {
-    command::run("connect this machine to the instance's network", Command::new("ip").args(arguments))
+    command::run("connect this computer to the instance's network", Command::new("ip").args(arguments))
         .map(drop)
 }
 

@@ -35,11 +35,11 @@ pub(super) fn ensure(shared: &Path, etc_pki: &Path, address: &str) -> Result<boo
     };
     let (own, trusted) = (read(&shared.join("ca.crt"))?, read(&etc_pki.join(CA))?);
     if (trusted.is_some() && trusted != own) || (trusted.is_none() && etc_pki.join(KEY).exists()) {
-        return Err(Error::unexpected(
-            etc_pki.join(CA).display().to_string(),
-            format!("certificates of libvirt that do not come from {}, and changed none", shared.display()),
-            "none: pass the directory with their ca.crt and ca.key as --pki, or move them away",
-        ));
+        return Err(Error::message(format!(
+            "libvirt already has certificates that do not come from {} (see {}), so nothing was changed: pass the directory with their ca.crt and ca.key as --pki, or move them away",
+            shared.display(),
+            etc_pki.join(CA).display()
+        )));
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let lifetime = Lifetime::starting(i64::try_from(now).unwrap_or(i64::MAX), LIFETIME);

@@ -50,7 +50,7 @@ impl HostSetup {
             machines::load_modules()?;
         }
         let is_new = certificates::ensure(&self.pki, Path::new("/etc/pki"), &self.address)?;
-        let what = format!("for {}, from the authority in {}", self.address, self.pki.display());
+        let what = format!("for {}, signed by the CA in {}", self.address, self.pki.display());
         progress.finish("certificate", &Outcome::new(is_new, what));
         let started = self.listen(is_new)?;
         progress
@@ -61,23 +61,15 @@ impl HostSetup {
 
     fn interface(&self) -> Result<String> {
         let list = command::run(
-            "list the machine's addresses",
+            "list this computer's addresses",
             Command::new("ip").args(["-4", "-brief", "address"]),
         )?;
         let resolved =
             (self.address.as_str(), 0).to_socket_addrs().into_iter().flatten().map(|address| address.ip());
         find_interface(&list, self.interface.as_deref(), &resolved.collect::<Vec<_>>()).ok_or_else(|| {
             match &self.interface {
-                Some(name) => Error::unexpected(
-                    "--interface",
-                    name,
-                    "an interface with an IPv4 address; `ip address` lists them",
-                ),
-                None => Error::unexpected(
-                    "--address",
-                    format!("{}, which no interface of this machine has", self.address),
-                    "one that `ip address` lists, or --interface with the one that leads to the seed cluster",
-                ),
+                Some(name) => Error::message(format!("invalid --interface \"{name}\": expected an interface with an IPv4 address; `ip address` lists them")),
+                None => Error::message(format!("no interface of this computer has the address {}: choose an --address that `ip address` lists, or use --interface to name the interface that leads to the seed cluster", self.address)),
             }
         })
     }
@@ -89,10 +81,8 @@ impl HostSetup {
             return Ok(false);
         }
         if !boot::is_systemd_running() {
-            return Err(Error::unexpected(
-                "libvirt",
-                "no systemd that could start it with its certificate",
-                "a daemon that listens: start or restart it as `libvirtd --listen`, then run the same command again",
+            return Err(Error::message(
+                "cannot restart libvirt with its certificate, because systemd is not running: start or restart it as `libvirtd --listen`, then run the same command again",
             ));
         }
         let driver =

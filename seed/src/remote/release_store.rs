@@ -85,8 +85,9 @@ impl ReleaseStore {
     /// Starts this program of a registry on loopback, with its files in the empty directory `data`, and copies all images to it.
     pub fn start_registry(&self, program: &Path, data: &Path) -> Result<TemporaryRegistry> {
         let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| listener.local_addr());
-        let address =
-            free.map_err(|error| Error::unexpected("loopback", error.to_string(), "a free port"))?;
+        let address = free.map_err(|error| {
+            Error::message(format!("cannot find a free port on the loopback interface: {error}"))
+        })?;
         let (configuration, log) = (data.join("config.json"), data.join("log"));
         files::write_json(&configuration, &registry::configuration_of(data, address, None))?;
         let mut command = Command::new("setpriv");
@@ -102,11 +103,10 @@ impl ReleaseStore {
         while let Err(error) = user_service::status_of(address.port(), "/v2/") {
             if Instant::now() > deadline {
                 let output = fs::read_to_string(&log).unwrap_or_default();
-                return Err(Error::unexpected(
-                    program.display().to_string(),
-                    format!("{error}: {output}"),
-                    "a registry that answers",
-                ));
+                return Err(Error::message(format!(
+                    "the registry {} is not responding: {error}: {output}",
+                    program.display()
+                )));
             }
             thread::sleep(Duration::from_millis(50));
         }

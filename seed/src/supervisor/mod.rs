@@ -43,7 +43,7 @@ pub fn supervise(instance: &Instance) -> Result<()> {
         .map_err(Error::file("receive signals for", instance.dir()))?;
     let _lock = lock(instance)?;
     let process = ProcessId::current().ok_or_else(|| {
-        Error::unexpected("/proc", "no entry for this process", "a mounted proc file system")
+        Error::message("/proc has no entry for this process: check that the proc file system is mounted")
     })?;
     connect_machine(instance, &settings)?;
     process.write(&instance.pid_file(NAME))?;
@@ -97,11 +97,9 @@ fn lock(instance: &Instance) -> Result<File> {
     let path = instance.path("supervisor.lock");
     let file = File::create(&path).map_err(Error::file("open", &path))?;
     if file.try_lock().is_err() {
-        return Err(Error::unexpected(
-            format!("the instance {instance}"),
-            "a running supervisor",
-            "none; stop it with `kubectl seedbed down`",
-        ));
+        return Err(Error::message(format!(
+            "the instance {instance} already has a running supervisor: stop it with `kubectl seedbed down`"
+        )));
     }
     Ok(file)
 }

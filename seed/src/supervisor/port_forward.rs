@@ -41,11 +41,10 @@ const MAX_CONNECTIONS: usize = 256;
 pub(crate) fn serve(instance: &Instance, settings: &Settings) -> Result<()> {
     let namespace = Namespaces::new(instance).net;
     if !namespace.exists() {
-        return Err(Error::unexpected(
-            namespace.display().to_string(),
-            "no such file",
-            "the instance's network namespace: run `kubectl seedbed up`",
-        ));
+        return Err(Error::message(format!(
+            "the instance's network namespace {} does not exist: run `kubectl seedbed up`",
+            namespace.display()
+        )));
     }
     for port in [settings.api_port(), settings.metrics_port(), settings.registry_port()] {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
@@ -64,11 +63,9 @@ pub(crate) fn serve(instance: &Instance, settings: &Settings) -> Result<()> {
 /// Forwards all connections to `address` to `target` in the network namespace. Returns the address.
 fn forward(address: SocketAddr, target: SocketAddr, namespace: Option<&Path>) -> Result<SocketAddr> {
     let failed = |source: io::Error| {
-        Error::unexpected(
-            format!("the address {address}"),
-            source.to_string(),
-            "a free port: stop the process that uses it, or run `kubectl seedbed down` and `kubectl seedbed up` to get other ports",
-        )
+        Error::message(format!(
+            "cannot listen on {address}: {source}; stop the process that uses the port, or run `kubectl seedbed down` and `kubectl seedbed up` to get other ports"
+        ))
     };
     let listener = TcpListener::bind(address).map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;

@@ -24,8 +24,8 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// How long `status` and `doctor` report a restart.
 const MEMORY: Duration = Duration::from_hours(24);
 
-const SILENT: &str = "does not answer; the supervisor restarts it within about a minute";
-const RESTARTED: &str = "stopped answering, and was restarted";
+const SILENT: &str = "is not responding; the supervisor restarts it within about a minute";
+const RESTARTED: &str = "stopped responding, and was restarted";
 
 /// A thread that asks a process until this is dropped.
 pub(super) struct Probe {

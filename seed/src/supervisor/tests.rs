@@ -76,7 +76,7 @@ fn restarts_and_reports_a_process_that_stops_answering() {
     assert_eq!(instance.problems(), [""; 0]);
     fs::write(instance.path("hangs"), "").unwrap();
     wait_for("the process is killed", || (!first.is_running()).then_some(()));
-    assert!(instance.problems().concat().contains("a stopped answering, and was restarted"));
+    assert!(instance.problems().concat().contains("a stopped responding, and was restarted"));
     wait_for("another one starts", || process(&instance, "a").filter(|found| *found != first));
     runner.stop();
 }

@@ -141,11 +141,10 @@ pub(crate) fn percent_encoded(path: &Path) -> String {
 }
 
 fn invalid_json(path: &Path, error: &serde_json::Error) -> Error {
-    Error::unexpected(
-        path.display().to_string(),
-        error.to_string(),
-        "the JSON that an earlier run wrote; remove the file if it is damaged",
-    )
+    Error::message(format!(
+        "{} contains invalid JSON: {error}; remove the file if it is damaged",
+        path.display()
+    ))
 }
 
 /// Returns the size and the free space of the file system that has this path, in bytes.

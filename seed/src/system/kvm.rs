@@ -23,10 +23,10 @@ use crate::{
 const BOOT_TIMEOUTS: [Duration; 2] = [Duration::from_secs(20), Duration::from_secs(30)];
 /// A guest hangs if it does not boot although other processes left it a processor for this long.
 const ENOUGH_TIME: Duration = Duration::from_secs(10);
-const NO_DEVICE: &str = "this machine has no /dev/kvm";
+const NO_DEVICE: &str = "this computer has no /dev/kvm";
 const NO_QEMU: &str = "QEMU is not installed";
 const TIMED_OUT: &str = "a guest did not boot";
-const TOO_BUSY: &str = "because other processes kept the processors busy";
+const TOO_BUSY: &str = "because other processes kept the CPUs busy";
 /// Parts of the results that describe the moment, and not the machine. QEMU prints the second one while another hypervisor runs.
 const PASSING_CAUSES: [&str; 3] = [TOO_BUSY, "Device or resource busy", "Cannot allocate memory"];
 /// The line that the guest's first program prints.
@@ -189,7 +189,7 @@ fn wait_for_marker(lines: &mpsc::Receiver<String>, timeout: Duration) -> (bool, 
                 return (false, format!("{TIMED_OUT} within {} s", timeout.as_secs()));
             }
             Err(mpsc::RecvTimeoutError::Disconnected) => {
-                return (false, format!("a guest ended early: {last}"));
+                return (false, format!("a guest exited early: {last}"));
             }
         }
     }
@@ -257,7 +257,7 @@ mod tests {
         assert!(!is_returned(false, "a guest did not boot within 20 s"));
         assert!(!is_returned(
             false,
-            "a guest ended early: failed to initialize kvm: Device or resource busy"
+            "a guest exited early: failed to initialize kvm: Device or resource busy"
         ));
     }
 }

@@ -55,11 +55,10 @@ impl ProcessId {
         match kill(Pid::from_raw(self.pid), signal) {
             Ok(()) => Ok(true),
             Err(Errno::ESRCH) => Ok(false),
-            Err(error) => Err(Error::unexpected(
-                format!("send {signal} to process {}", self.pid),
-                error.to_string(),
-                "permission to signal the process: run this command as root",
-            )),
+            Err(error) => Err(Error::message(format!(
+                "failed to send {signal} to process {}: {error}; run this command as root",
+                self.pid
+            ))),
         }
     }
 
@@ -72,11 +71,10 @@ impl ProcessId {
         if !self.wait_until_ended(timeout) {
             self.signal(Signal::SIGKILL)?;
             if !self.wait_until_ended(Duration::from_secs(10)) {
-                return Err(Error::unexpected(
-                    format!("process {}", self.pid),
-                    "still running 10 s after SIGKILL",
-                    "an ended process; it hangs in the kernel, see /proc/<pid>/stack",
-                ));
+                return Err(Error::message(format!(
+                    "process {0} is still running 10 s after SIGKILL: it is stuck in the kernel, see /proc/{0}/stack",
+                    self.pid
+                )));
             }
         }
         Ok(true)

@@ -27,7 +27,7 @@ impl Route {
     pub fn all() -> Result<Vec<Self>> {
         let mut ip = Command::new("ip");
         Self::parse(&command::run(
-            "list the machine's routes",
+            "list this computer's routes",
             ip.args(["-4", "-json", "route", "show", "table", "all"]),
         )?)
     }
@@ -35,7 +35,7 @@ impl Route {
     /// Parses the output of `ip -json route`.
     pub fn parse(text: &str) -> Result<Vec<Self>> {
         let routes: Vec<Value> = serde_json::from_str(text)
-            .map_err(|error| Error::unexpected("`ip -json route`", error.to_string(), "a JSON list"))?;
+            .map_err(|error| Error::message(format!("`ip -json route` printed invalid JSON: {error}")))?;
         // `throw` only ends the search in its table.
         let leads_somewhere = |route: &&Value| !matches!(route["type"].as_str(), Some("throw" | "broadcast"));
         let routes = routes.iter().filter(leads_somewhere).filter_map(|route| {

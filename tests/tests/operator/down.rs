@@ -33,7 +33,7 @@ async fn retained_machine_survives_reboot(ctx: TestContext) {
     })
     .await;
     let error = instance.down(DownOptions::default(), &mut NoProgress).unwrap_err().to_string();
-    assert!(error.contains("machines without a cluster: rebooted.kept-cp-0,"), "{error}");
+    assert!(error.contains("machines without a cluster: rebooted.kept-cp-0. "), "{error}");
     let is_untouched = async || {
         let found = objects.find("DevCluster", "a").await;
         found.is_some_and(|found| found["metadata"]["deletionTimestamp"].is_null())

@@ -28,7 +28,7 @@ const COMPRESSIONS: [(&[u8], &str); 5] = [
 ];
 /// The most that an index, a manifest or the configuration of an image can have.
 const MAX_JSON_BYTES: u64 = 16 << 20;
-const FORMATS: &str = "an archive of `docker save` or `podman save`, or an OCI archive or layout";
+const FORMATS: &str = "an archive from `docker save` or `podman save`, or an OCI archive or layout";
 
 /// An archive with images, or a directory with an OCI layout.
 #[derive(Debug)]
@@ -84,20 +84,20 @@ impl ImageArchive {
         let file = File::open(scratch.path().join(TAR)).map_err(Error::file("read", &what))?;
         let length = file.metadata().map_err(Error::file("read", &what))?.len();
         if length == 0 {
-            return Err(Error::unexpected(what, "no data", FORMATS));
+            return Err(Error::message(format!("{what} is empty: expected {FORMATS}")));
         }
         let (mut tar, mut members) = (tar::Archive::new(file), BTreeMap::new());
         for entry in tar.entries_with_seek().map_err(Error::file("read", &what))? {
             let entry = match entry {
                 Ok(entry) => entry,
                 Err(_) if members.is_empty() => {
-                    return Err(Error::unexpected(what, "no tar archive", FORMATS));
+                    return Err(Error::message(format!("{what} is not a tar archive: expected {FORMATS}")));
                 }
-                Err(_) => return Err(incomplete(&what, "an archive that is cut off or damaged")),
+                Err(_) => return Err(incomplete(&what, "the archive is truncated or damaged")),
             };
             let (position, size) = (entry.raw_file_position(), entry.size());
             if position.saturating_add(size) > length {
-                return Err(incomplete(&what, &format!("an archive that is cut off after {length} bytes")));
+                return Err(incomplete(&what, &format!("the archive is truncated after {length} bytes")));
             }
             let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
             members.insert(name.trim_start_matches("./").to_owned(), (position, size));
@@ -123,7 +123,7 @@ impl ImageArchive {
         }
         let member = self.member(name).map_err(Error::file("read", &self.what))?;
         serde_json::from_reader(io::BufReader::new(member.take(MAX_JSON_BYTES)))
-            .map_err(|error| incomplete(&self.what, &format!("a damaged file {name} ({error})")))
+            .map_err(|error| incomplete(&self.what, &format!("the file {name} is damaged ({error})")))
     }
 
     fn member(&self, name: &str) -> io::Result<io::Take<File>> {
@@ -162,7 +162,10 @@ impl ImageArchive {
 
     pub(super) fn without_images(&self) -> Error {
         let expected = format!("{FORMATS}. If it is one, it is incomplete: save or download it again");
-        Error::unexpected(&self.what, "no list of images (manifest.json or index.json)", expected)
+        Error::message(format!(
+            "{} contains no list of images (manifest.json or index.json): expected {expected}",
+            self.what
+        ))
     }
 }
 
@@ -173,8 +176,8 @@ pub(super) fn blob_path(digest: &str) -> Option<String> {
     (is_valid && hex.bytes().all(|byte| byte.is_ascii_hexdigit())).then(|| format!("blobs/{algorithm}/{hex}"))
 }
 
-pub(super) fn incomplete(what: &str, found: &str) -> Error {
-    Error::unexpected(what, found, "a complete archive: save or download it again")
+pub(super) fn incomplete(what: &str, problem: &str) -> Error {
+    Error::message(format!("cannot read {what}: {problem}; save or download it again"))
 }
 
 fn start_of(input: &mut impl Read) -> io::Result<Vec<u8>> {
@@ -189,11 +192,9 @@ fn decompressor(start: &[u8]) -> Option<&'static str> {
 
 fn decompress(what: &str, program: &str, input: &mut impl Read, output: File) -> Result<()> {
     let failed = |error: io::Error| match error.kind() {
-        io::ErrorKind::NotFound => Error::unexpected(
-            what,
-            format!("data that is compressed with {program}, and no such program"),
-            format!("an uncompressed archive, or that you install {program}"),
-        ),
+        io::ErrorKind::NotFound => Error::message(format!(
+            "{what} is compressed with {program}, which is not installed: install {program}, or use an uncompressed archive"
+        )),
         _ => Error::file("decompress", what)(error),
     };
     let mut command = Command::new(program);
@@ -208,10 +209,11 @@ fn decompress(what: &str, program: &str, input: &mut impl Read, output: File) ->
             let errors = command::last_lines(&String::from_utf8_lossy(&ended.stderr));
             let cause = errors.lines().next().unwrap_or(program).trim().trim_end_matches(';');
             if errors.contains("No space left") {
-                let expected = "room for the uncompressed archive: free some, or set TMPDIR to another disk";
-                return Err(Error::unexpected(what, cause, expected));
+                return Err(Error::message(format!(
+                    "cannot decompress {what}: {cause}; free some disk space, or set TMPDIR to a directory on another disk"
+                )));
             }
-            Err(incomplete(what, &format!("compressed data that is cut off or damaged ({cause})")))
+            Err(incomplete(what, &format!("the compressed data is truncated or damaged ({cause})")))
         }
     }
 }

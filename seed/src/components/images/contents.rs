@@ -140,16 +140,16 @@ impl Lack {
         let image = name.unwrap_or("an image");
         match self.missing_file {
             Some(file) => {
-                incomplete(&archive.what, &format!("{image} for linux/amd64 without its file {file}"))
+                incomplete(&archive.what, &format!("{image} for linux/amd64 is missing its file {file}"))
             }
             None if self.platforms.is_empty() => {
-                Error::unexpected(&archive.what, "another kind of artifact", "a container image")
+                Error::message(format!("{} contains an artifact that is not a container image", archive.what))
             }
-            None => Error::unexpected(
-                &archive.what,
-                format!("{image} only for {}", Vec::from_iter(self.platforms).join(", ")),
-                "the platform of the nodes: build or pull it with `--platform linux/amd64`",
-            ),
+            None => Error::message(format!(
+                "{} contains {image} only for {}, which the nodes cannot run: build or pull it with `--platform linux/amd64`",
+                archive.what,
+                Vec::from_iter(self.platforms).join(", ")
+            )),
         }
     }
 }

@@ -170,7 +170,7 @@ fn upload(image: &ArchivedImage, target: &str) -> Result<()> {
     }
     result.map_err(|error| {
         if error.to_string().contains("Digest did not match") {
-            archive::incomplete(&image.archive.what, "a layer that does not match its checksum")
+            archive::incomplete(&image.archive.what, "a layer does not match its checksum")
         } else {
             error
         }

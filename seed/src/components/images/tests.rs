@@ -237,17 +237,17 @@ fn bad_archive_gets_a_clear_error() {
         refused("image.tar", "expected a name such as");
         pack(is_oci, &web, "web:1");
         for (script, expected) in [
-            (": >bad", "found no data"),
-            ("seq 1000 >bad", "found no tar archive"),
-            ("tar -cf bad image.tar", "found no list of images"),
+            (": >bad", "is empty"),
+            ("seq 1000 >bad", "is not a tar archive"),
+            ("tar -cf bad image.tar", "contains no list of images"),
             ("head -c 1600 image.tar >bad", "save or download it again"),
-            ("head -c 1100 image.tar >bad", "cut off"),
+            ("head -c 1100 image.tar >bad", "truncated"),
             ("head -c 1600 image.tar | gzip >bad", "save or download it again"),
-            ("gzip <image.tar | head -c 300 >bad", "cut off"),
-            ("bzip2 <image.tar | head -c 300 >bad", "cut off"),
-            ("xz -0 <image.tar | head -c 300 >bad", "cut off"),
-            ("zstd <image.tar | head -c 300 >bad", "cut off"),
-            (&format!("cp image.tar bad; tar --delete -f bad {}", web.layer), "without its file blobs/"),
+            ("gzip <image.tar | head -c 300 >bad", "truncated"),
+            ("bzip2 <image.tar | head -c 300 >bad", "truncated"),
+            ("xz -0 <image.tar | head -c 300 >bad", "truncated"),
+            ("zstd <image.tar | head -c 300 >bad", "truncated"),
+            (&format!("cp image.tar bad; tar --delete -f bad {}", web.layer), "is missing its file blobs/"),
             ("sed s/layer-web/layer-bad/ image.tar >bad", "does not match its checksum"),
         ] {
             fixture.shell(script);
