@@ -21,8 +21,9 @@ pub(crate) enum Error {
     },
     #[error("{what} failed ({status}): fix the cause shown above, then run the same command again")]
     Step { what: String, status: String },
-    #[error("{what}: found {found}, expected {expected}")]
-    Unexpected { what: String, found: String, expected: String },
+    /// A failure that needs no variant of its own. The text says what failed, why, and what to do.
+    #[error("{0}")]
+    Message(String),
     #[error("failed to {operation} {}: {source}", path.display())]
     File {
         operation: &'static str,
@@ -32,7 +33,7 @@ pub(crate) enum Error {
     },
     #[error("{topic}: {text}")]
     Finding { topic: &'static str, text: String },
-    #[error("Seedbed does not support {0}: its guest images and machines need an x86-64 processor")]
+    #[error("Seedbed does not support {0}: its guest images and machines need an x86-64 CPU")]
     Architecture(&'static str),
     #[error(
         "{object} is stalled: {reason}: {message}\nFix the object (kubectl --context seed edit {object}), or fix the cause and run the same command again"
@@ -46,25 +47,21 @@ pub(crate) enum Error {
     Unfinished { object: String, message: String },
     #[error("ClusterUpgrade {upgrade} was not approved: {reason}")]
     NotApproved { upgrade: String, reason: String },
-    #[error("{object} does not exist in the namespace {namespace}{hint}")]
+    #[error("{object} not found in namespace \"{namespace}\"{hint}")]
     NotFound { object: String, namespace: String, hint: String },
     #[error(
         "node {node} is {state}: start it first with `kubectl seedbed node start {name} --namespace {namespace}`"
     )]
     NodeIsDown { node: String, name: String, namespace: String, state: String },
-    #[error("{object} exists already: choose another name, or delete it first")]
+    #[error("{object} already exists: choose another name, or delete it first")]
     Exists { object: String },
     #[error("the cluster was not ready within {timeout}:\n{last}\nThe operator keeps trying; see {more}")]
     NotReady { timeout: String, last: String, more: String },
 }
 
 impl Error {
-    pub(crate) fn unexpected(
-        what: impl Into<String>,
-        found: impl Into<String>,
-        expected: impl Into<String>,
-    ) -> Self {
-        Self::Unexpected { what: what.into(), found: found.into(), expected: expected.into() }
+    pub(crate) fn message(text: impl Into<String>) -> Self {
+        Self::Message(text.into())
     }
 
     /// Returns a function that adds operation and path to an I/O error, for `map_err`.

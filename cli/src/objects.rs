@@ -31,6 +31,11 @@ pub(crate) struct Key {
     pub(crate) name: String,
 }
 
+/// Names an object in a message, as in `DevCluster "dev" in namespace "default"`.
+pub(crate) fn described(kind: &str, namespace: &str, name: &str) -> String {
+    format!("{kind} \"{name}\" in namespace \"{namespace}\"")
+}
+
 impl Key {
     pub(crate) fn new<K: Resource<DynamicType = ()>>(namespace: &str, name: &str) -> Self {
         Self { kind: K::kind(&()).into_owned(), namespace: namespace.to_owned(), name: name.to_owned() }
@@ -45,6 +50,10 @@ impl Key {
         format!("{}/{}", self.namespace, self.name)
     }
 
+    pub(crate) fn described(&self) -> String {
+        described(&self.kind, &self.namespace, &self.name)
+    }
+
     pub(crate) fn context(&self) -> String {
         format!("{}-{}", self.namespace, self.name)
     }
@@ -53,7 +62,7 @@ impl Key {
     pub(crate) fn hint(&self, others: &[Self]) -> String {
         const MAX_NAMES: usize = 10;
         if let Some(found) = others.iter().find(|other| other.name == self.name) {
-            return format!(". Add --namespace {}", found.namespace);
+            return format!(". It exists in another namespace: add --namespace {}", found.namespace);
         }
         if let Some(found) = others.iter().find(|other| self.name.ends_with(&other.context())) {
             return format!(
@@ -67,9 +76,11 @@ impl Key {
             .map(|other| other.name.as_str())
             .collect();
         match near.split_at_checked(MAX_NAMES) {
-            Some((first, rest @ [_, ..])) => format!(". It has {} and {} more", first.join(", "), rest.len()),
+            Some((first, rest @ [_, ..])) => {
+                format!(". That namespace has {} and {} more", first.join(", "), rest.len())
+            }
             _ if near.is_empty() => String::new(),
-            _ => format!(". It has {}", near.join(", ")),
+            _ => format!(". That namespace has {}", near.join(", ")),
         }
     }
 
@@ -168,8 +179,11 @@ mod tests {
     fn missing_object_is_answered_with_what_the_user_may_have_meant() {
         let key = |namespace: &str, name: &str| Key::new::<DevCluster>(namespace, name);
         let mut others = vec![key("default", "demo"), key("default", "dev"), key("team", "shop")];
-        assert_eq!(key("default", "dve").hint(&others), ". It has demo, dev");
-        assert_eq!(key("default", "shop").hint(&others), ". Add --namespace team");
+        assert_eq!(key("default", "dve").hint(&others), ". That namespace has demo, dev");
+        assert_eq!(
+            key("default", "shop").hint(&others),
+            ". It exists in another namespace: add --namespace team"
+        );
         assert!(key("default", "default-dev").hint(&others).ends_with("use: dev --namespace default"));
         assert_eq!(key("empty", "a").hint(&others), "");
         others.extend((0..1000).map(|number| key("default", &number.to_string())));

@@ -25,7 +25,7 @@ pub(crate) fn with_timeout(client: Client) -> Client {
         let client = client.clone();
         async move {
             timeout(ANSWER_TIMEOUT, client.send(request)).await.unwrap_or_else(|_| {
-                let message = format!("the API server did not answer within {} s", ANSWER_TIMEOUT.as_secs());
+                let message = format!("the API server did not respond within {} s", ANSWER_TIMEOUT.as_secs());
                 Err(kube::Error::Service(io::Error::new(io::ErrorKind::TimedOut, message).into()))
             })
         }
@@ -75,7 +75,7 @@ mod tests {
         let server = tower::service_fn(|_| std::future::pending::<Result<Response<Body>, Error>>());
         let client = reconnecting(with_timeout(Client::new(server, "default")));
         let error = client.send(Request::new(Body::empty())).await.unwrap_err();
-        assert!(error.to_string().contains("did not answer within 70 s"), "{error}");
+        assert!(error.to_string().contains("did not respond within 70 s"), "{error}");
     }
 
     #[tokio::test]

@@ -52,7 +52,7 @@ pub(crate) fn version_of_image(image: &str) -> Result<Option<&str>, &'static str
             Ok(Some(version))
         }
         _ => Err(
-            "nodes run Seedbed's guest image, so only the version of kindest/node:v1.35.4 or rancher/k3s:v1.35.4-k3s1 counts: choose Kubernetes with --version, and add to nodes with spec.files",
+            "nodes run Seedbed's guest image, so only the version is taken from images such as kindest/node:v1.35.4 or rancher/k3s:v1.35.4-k3s1: choose the Kubernetes version with --version, and add files to nodes with spec.files",
         ),
     }
 }

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use crate::{
     args::Target,
     error::Error,
-    objects::{Key, Object, to_yaml},
+    objects::{Key, Object, described, to_yaml},
     reconnect::{reconnecting, with_timeout},
     user_kubeconfig::SearchPath,
 };
@@ -143,7 +143,7 @@ impl SeedCluster {
         let all = self.in_all_namespaces().list::<K>().await.unwrap_or_default();
         let hint = Key::new::<K>(self.namespace(), name).hint(&all.iter().map(Key::of).collect::<Vec<_>>());
         Err(Error::NotFound {
-            object: format!("{kind} {name}"),
+            object: format!("{kind} \"{name}\""),
             namespace: self.namespace().to_owned(),
             hint,
         })
@@ -173,7 +173,7 @@ impl SeedCluster {
             ApiResource::erase::<DevCluster>(&())
         };
         let namespace = object.namespace().unwrap_or_else(|| self.namespace().to_owned());
-        let name = format!("{} {namespace}/{}", kind.kind, object.name_any());
+        let name = described(&kind.kind, &namespace, &object.name_any());
         let params = PostParams { dry_run, field_manager: Some("kubectl-client-side-apply".to_owned()) };
         match Api::namespaced_with(self.client.clone(), &namespace, &kind).create(&params, &object).await {
             Err(kube::Error::Api(status)) if status.code == 409 => Err(Error::Exists { object: name }),
@@ -204,11 +204,9 @@ impl SeedCluster {
                 if status.code == 404
                     && status.details.as_ref().is_none_or(|found| found.name.is_empty()) =>
             {
-                Error::unexpected(
-                    format!("the cluster at {address}"),
-                    "none of Seedbed's kinds",
-                    "a seed cluster: select one with --context or --instance, or start one with `kubectl seedbed up`",
-                )
+                Error::message(format!(
+                    "the cluster at {address} is not a seed cluster, because it does not have Seedbed's CRDs: select a seed cluster with --context or --instance, or start one with `kubectl seedbed up`"
+                ))
             }
             kube::Error::Service(_) if is_embedded => Error::api(
                 format!("{purpose} (if the instance is stopped, run `kubectl seedbed start`)"),
@@ -224,11 +222,7 @@ impl SeedCluster {
         let secret = format!("{}-kubeconfig", key.name);
         let Some(text) = self.secret(&key.namespace, &secret, "value").await? else { return Ok(None) };
         let mut access = ClusterAccess::parse(&key.context(), &text).ok_or_else(|| {
-            Error::unexpected(
-                format!("the Secret {}/{secret}, key `value`", key.namespace),
-                "no address, certificate and key",
-                "a kubeconfig; delete the Secret, and the operator creates it again",
-            )
+            Error::message(format!("the Secret {}/{secret} does not contain a valid kubeconfig in its key `value`: delete the Secret, and the operator creates it again", key.namespace))
         })?;
         if self.instance.is_some() {
             use_address(&mut access, cluster);
@@ -349,9 +343,9 @@ fn config_of(access: &ClusterAccess) -> Result<Config, Error> {
         config.auth_info = serde_json::from_value(access.user.clone()).ok()?;
         Some(config)
     };
-    let what = format!("the context {}", access.context);
+    let context = &access.context;
     config().ok_or_else(|| {
-        Error::unexpected(what, "an incomplete kubeconfig", "a server, its authority and a user")
+        Error::message(format!("the kubeconfig of the context {context} is incomplete: it needs a server, a certificate authority and a user"))
     })
 }
 

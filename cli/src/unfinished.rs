@@ -11,7 +11,7 @@ use seedbed_crds::DevCluster;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::{error::Error, seed_cluster::SeedCluster};
+use crate::{error::Error, objects::described, seed_cluster::SeedCluster};
 
 const ANNOTATION: &str = "seedbed.dev/unfinished-command";
 
@@ -38,7 +38,7 @@ impl Request {
     pub(crate) async fn begun(&self, seed: &SeedCluster, name: &str) -> Result<Option<DevCluster>, Error> {
         match seed.api::<DevCluster>().get_opt(name).await.map_err(seed.failed("read the cluster"))? {
             Some(found) if !self.has_marked(&found) || found.metadata.generation != Some(1) => {
-                Err(Error::Exists { object: format!("DevCluster {}/{name}", seed.namespace()) })
+                Err(Error::Exists { object: described("DevCluster", seed.namespace(), name) })
             }
             found => Ok(found),
         }

@@ -43,7 +43,7 @@ pub(super) async fn retry_pulls(
         if let Err(error) = delete_waiting_pods(child, images).await {
             console.activity(
                 "addons",
-                &format!("{} will find the images later: {error}", Key::of(&cluster).qualified()),
+                &format!("{} will pick up the images later: {error}", Key::of(&cluster).qualified()),
             );
         }
     }

@@ -53,15 +53,15 @@ fn needs_approval(upgrade: &ClusterUpgrade) -> Result<bool, String> {
         return Err("it is already past its point of no return".to_owned());
     }
     if let Some(rollback) = upgrade.status.as_ref().and_then(|status| status.rollback.as_ref()) {
-        return Err(format!("it is rolled back: {}; create another ClusterUpgrade", rollback.message));
+        return Err(format!("it was rolled back: {}; create another ClusterUpgrade", rollback.message));
     }
     if spec.cancel || upgrade.metadata.deletion_timestamp.is_some() {
-        return Err("it is canceled; create another ClusterUpgrade".to_owned());
+        return Err("it was canceled; create another ClusterUpgrade".to_owned());
     }
     if !spec.approved && cluster_decides {
         let cluster = &spec.cluster_ref.name;
         return Err(format!(
-            "the operator created it, so DevCluster {cluster} approves it: set spec.upgrade.approvedVersion there to {version}, in Git if that is where the object comes from"
+            "the operator created it for DevCluster {cluster}, so approve it there: set spec.upgrade.approvedVersion to {version}. If the DevCluster is stored in Git, make the change in Git"
         ));
     }
     Ok(!spec.approved)
@@ -109,7 +109,7 @@ mod tests {
         generated["spec"].as_object_mut().unwrap().remove("approval");
         let reason = needs_approval(&generated).unwrap_err();
         assert!(
-            reason.contains("DevCluster demo") && reason.contains("approvedVersion there to v1.36.3"),
+            reason.contains("DevCluster demo") && reason.contains("approvedVersion to v1.36.3"),
             "{reason}"
         );
         generated["spec"]["approved"] = json!(true);
@@ -129,7 +129,7 @@ mod tests {
         for (pointer, value, part) in [
             ("/spec/approval", json!("Automatic"), "spec.approval is not Manual"),
             ("/spec/dryRun", json!(true), "spec.dryRun is true"),
-            ("/spec/cancel", json!(true), "is canceled"),
+            ("/spec/cancel", json!(true), "was canceled"),
             ("/status/conditions", ended("Succeeded"), "the cluster runs v1.36.3"),
             ("/status/conditions", ended("PointOfNoReturnPassed"), "past its point of no return"),
         ] {

@@ -82,8 +82,8 @@ pub(super) fn deletion_warning(cluster: &DevCluster) -> Option<String> {
 /// `place` is where the user has to change the cluster.
 pub(super) fn describe_deletion_risk(cluster: &Key, tool: &str, place: &str) -> String {
     format!(
-        "{tool} manages the cluster {}, whose deletionPolicy is Delete, so a wrong commit can delete its data for good. \
-         To get a snapshot before any deletion, put the line `deletionPolicy: Snapshot` into the spec of the DevCluster in {place}.",
+        "{tool} manages the cluster {}, whose deletionPolicy is Delete, so a wrong commit can permanently delete its data. \
+         To take a snapshot before any deletion, add `deletionPolicy: Snapshot` to the spec of the DevCluster in {place}.",
         cluster.qualified()
     )
 }

@@ -50,7 +50,7 @@ pub(super) fn init(dir: &Path, url: Option<&str>, console: &Console) -> Result<(
         git(dir, &[author, &["commit", "--quiet", "--message=Add the cluster dev and an example"]].concat())?;
     }
     console.print(&format!(
-        "Created the repository {0}. To get its cluster, run:\n\nkubectl seedbed up --gitops {0}",
+        "Created the repository {0}. To create its cluster, run:\n\nkubectl seedbed up --gitops {0}",
         dir.display()
     ));
     Ok(())
@@ -114,8 +114,7 @@ pub(super) fn with_branch(repository: Repository) -> Result<Repository, Error> {
         return Ok(repository);
     };
     let branch = branch_name(&branch).map_err(|_| {
-        let remedy = "one that Argo CD can follow: rename it, or choose another with --gitops-branch";
-        Error::unexpected(format!("the branch of {}", repository.url), &branch, remedy)
+        Error::message(format!("Argo CD cannot follow the branch \"{branch}\" of {}: rename the branch, or choose another with --gitops-branch", repository.url))
     })?;
     Ok(Repository { branch: Some(branch), ..repository })
 }
@@ -126,11 +125,9 @@ pub(super) fn check_content(repository: &Repository) -> Result<(), Error> {
     if repository.dir().is_none() || names.is_some_and(|names| names.contains("/kustomization.y")) {
         return Ok(());
     }
-    Err(Error::unexpected(
-        repository.to_string(),
-        "no commit with argocd/kustomization.yaml",
-        "the top directory of a repository such as `kubectl seedbed gitops init DIR` creates. To follow another branch, name it with --gitops-branch",
-    ))
+    Err(Error::message(format!(
+        "{repository} has no commit with argocd/kustomization.yaml: specify the top directory of a repository that `kubectl seedbed gitops init DIR` created, or choose another branch with --gitops-branch"
+    )))
 }
 
 /// Returns a warning if Argo CD does not follow the commits that the user of a directory would expect.
@@ -141,7 +138,7 @@ pub(super) fn branch_warning(repository: &Repository) -> Option<String> {
     }
     let Some(branch) = &repository.branch else {
         return Some(format!(
-            "no branch is checked out in {dir}, so Argo CD follows whatever you check out, and deletes the clusters that it lacks. \
+            "no branch is checked out in {dir}, so Argo CD follows whatever you check out, and deletes the clusters that are not in it. \
              To follow one branch, run `kubectl seedbed up --gitops-branch NAME`."
         ));
     };
@@ -151,7 +148,7 @@ pub(super) fn branch_warning(repository: &Repository) -> Option<String> {
     if has("revision: HEAD") && !has("data.revision") {
         return Some(format!(
             "the ApplicationSets in {dir}/argocd follow HEAD instead of the branch {branch}, so `git switch` deletes the clusters \
-             that the other branch lacks. \"Update an older repository\" in docs/guides/gitops.md has the lines to add."
+             that are not on the other branch. \"Update an older repository\" in docs/guides/gitops.md has the lines to add."
         ));
     }
     (checked_out_branch(repository).as_ref() != Some(branch)).then(|| {
@@ -204,10 +201,8 @@ fn check_url(url: &str) -> Result<(), Error> {
         .or_else(|| url.strip_prefix("http://"))
         .and_then(|rest| rest.split('/').next());
     if authority.is_some_and(|authority| authority.contains('@')) {
-        return Err(Error::unexpected(
-            "the URL of the repository",
-            "a user or password in it",
-            "none: give Argo CD the credentials in a Secret with the label argocd.argoproj.io/secret-type=repository",
+        return Err(Error::message(
+            "the repository URL must not contain a username or password: give Argo CD the credentials in a Secret with the label argocd.argoproj.io/secret-type=repository",
         ));
     }
     Ok(())

@@ -12,10 +12,8 @@ use crate::{args::SetupArgs, console::Console, error::Error, objects, provider};
 pub(super) fn setup(args: &SetupArgs, console: &Console) -> Result<(), Error> {
     let mut messages = console.on_standard_error();
     if args.machines == MachineType::Kvm && !Path::new("/dev/kvm").exists() {
-        return Err(Error::unexpected(
-            "KVM",
-            "no /dev/kvm",
-            "one: enable virtualization in the firmware, or choose other --machines",
+        return Err(Error::message(
+            "KVM is not available, because /dev/kvm does not exist: enable virtualization in the firmware, or choose another machine type with --machines",
         ));
     }
     provider::install(

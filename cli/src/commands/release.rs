@@ -57,8 +57,10 @@ pub(super) async fn release(
 fn existing(dir: &Path) -> Result<ReleaseStore, Error> {
     let store = ReleaseStore { dir: dir.to_owned() };
     if !dir.is_dir() || store.releases("")?.is_empty() {
-        let expected = "at least one: run `kubectl seedbed release build`, or name its directory with --dir";
-        return Err(Error::unexpected(dir.display().to_string(), "no release", expected));
+        return Err(Error::message(format!(
+            "no releases found in {}: run `kubectl seedbed release build` first, or choose another directory with --dir",
+            dir.display()
+        )));
     }
     Ok(store)
 }

@@ -57,7 +57,7 @@ async fn read(State((client, address)): State<Registry>, request: Request) -> Re
         response = match client.request(request).await {
             Ok(response) => response.map(Body::new),
             Err(error) => {
-                (StatusCode::BAD_GATEWAY, format!("the registry does not answer: {error}")).into_response()
+                (StatusCode::BAD_GATEWAY, format!("the registry is not responding: {error}")).into_response()
             }
         };
         if response.status() != StatusCode::NOT_FOUND {

@@ -17,7 +17,7 @@ pub(super) async fn shell(instance: &Instance, console: &Console) -> Result<Exit
     let shell = env::var("SHELL").unwrap_or_else(|_| "/bin/bash".to_owned());
     let mut command = prepare(instance, &shell, console).await?;
     console.print(&format!(
-        "kubectl, virsh and curl now reach all clusters of the instance {instance}, and `kubectl --context seed` its seed. Type `exit` to leave."
+        "kubectl, virsh and curl now reach all clusters of the instance {instance}, and `kubectl --context seed` reaches its seed cluster. Type `exit` to leave."
     ));
     run_to_end(&mut command)
 }
@@ -34,11 +34,9 @@ pub(super) async fn run(instance: &Instance, args: &[String], console: &Console)
 async fn prepare(instance: &Instance, program: &str, console: &Console) -> Result<Command, Error> {
     let settings = instance.existing_settings()?;
     if instance.process("supervisor")?.is_none() {
-        return Err(Error::unexpected(
-            format!("the instance {instance}"),
-            "no running supervisor",
-            "a running instance: run `kubectl seedbed start`",
-        ));
+        return Err(Error::message(format!(
+            "the instance {instance} is not running: run `kubectl seedbed start`"
+        )));
     }
     let seed = SeedCluster::of_instance(instance)?;
     contexts::update(&seed, console).await?;

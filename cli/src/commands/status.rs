@@ -51,7 +51,7 @@ fn show_instance(instance: &Instance, console: &Console) -> Result<bool, Error> 
     }
     let runs = processes.iter().any(|(name, _)| name == "kube-apiserver");
     if !runs {
-        console.print("process     the seed does not run; run `kubectl seedbed start` to start it");
+        console.print("process     the seed cluster is not running; run `kubectl seedbed start` to start it");
     }
     Ok(runs)
 }

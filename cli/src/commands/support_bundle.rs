@@ -88,7 +88,10 @@ pub(super) async fn support_bundle(
     missing.lines().for_each(|line| console.print_step("missing", line));
     console.print_step(
         "written",
-        &format!("{}; it has names, addresses and logs, so read it before you share it", path.display()),
+        &format!(
+            "{}; it contains names, addresses and logs, so review it before you share it",
+            path.display()
+        ),
     );
     Ok(())
 }
@@ -163,7 +166,7 @@ impl Bundle<'_> {
         let objects = async {
             let silent = || Error::Unfinished {
                 object: key.for_kubectl(),
-                message: "its API server does not answer".to_owned(),
+                message: "its API server is not responding".to_owned(),
             };
             let child = seed.child(cluster).await?.ok_or_else(silent)?;
             timeout(CHILD_TIMEOUT, objects_of_child(child))

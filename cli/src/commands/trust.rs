@@ -9,34 +9,25 @@ pub(super) async fn trust(instance: &Instance, args: &TrustArgs, console: &Conso
     let step = "trust";
     if args.undo {
         let changed = instance.distrust_ingress_ca()?;
-        let what = "this machine does not trust the certificate authority of the instance";
+        let what = "this computer does not trust the certificate authority of the instance";
         console.print_outcome(step, &Outcome::new(changed, what));
         return Ok(());
     }
     let certificate = SeedCluster::of_instance(instance)?.ingress_ca().await?.ok_or_else(|| {
-        Error::unexpected(
-            format!("the instance {instance}"),
-            "no certificate authority for ingresses",
-            "one: add `- name: traefik` to spec.addons of a DevCluster",
-        )
+        Error::message(format!("the instance {instance} has no certificate authority for Ingresses yet: add `- name: traefik` to spec.addons of a DevCluster"))
     })?;
     let limit = if CertificateAuthority::excludes_addresses(&certificate).unwrap_or(false) {
-        "only names that end with .seedbed.test."
+        "names that end with .seedbed.test, and for nothing else."
     } else {
-        "names that end with .seedbed.test, and any IP address, because an earlier release has created it.\n\
-         For one that cannot, run `kubectl --context seed --namespace seedbed-system delete secret seedbed-ingress-ca`, and this command again after a quarter of an hour."
+        "names that end with .seedbed.test, and any IP address, because an earlier Seedbed version created it.\n\
+         To replace it with a CA that cannot sign IP addresses, run `kubectl --context seed --namespace seedbed-system delete secret seedbed-ingress-ca`, then run this command again after 15 minutes."
     };
     console.print(&format!(
-        "This adds the certificate authority of the instance {instance} to those that this machine and its browsers trust.\n\
-         The authority can sign {limit}\n`kubectl seedbed trust --undo` and `down` remove it."
+        "This adds the certificate authority of the instance {instance} to those that this computer and its browsers trust.\n\
+         This CA can sign certificates for {limit}\n`kubectl seedbed trust --undo` and `down` remove it."
     ));
-    let no_terminal = || {
-        Error::unexpected(
-            "the standard input",
-            "no terminal on which to ask",
-            "a terminal, or the flag --yes",
-        )
-    };
+    let no_terminal =
+        || Error::message("cannot ask for confirmation, because standard input is not a terminal: use --yes");
     if !args.yes && !console.confirm("Continue?", false)?.ok_or_else(no_terminal)? {
         return Err(Error::Unfinished {
             object: "the certificate authority".to_owned(),

@@ -189,7 +189,8 @@ async fn plan(
     Err(problem(
         &cluster,
         match message(&state, condition::SUCCEEDED) {
-            "" => "the operator has not made the plan in time: check that it runs, and try again".to_owned(),
+            "" => "the operator did not create the plan in time: check that it is running, and try again"
+                .to_owned(),
             why => format!("the upgrade to {version} would not start: {why}"),
         },
     ))
@@ -403,7 +404,10 @@ async fn cancel(seed: &SeedCluster, args: &ClusterArgs, console: &Console) -> Re
     let too_late = || {
         problem(
             &cluster,
-            format!("{} has passed its point of no return: only a snapshot leads back", upgrade.name_any()),
+            format!(
+                "{} has passed its point of no return: you can go back only by restoring a snapshot",
+                upgrade.name_any()
+            ),
         )
     };
     if upgrade.state().has(condition::POINT_OF_NO_RETURN_PASSED, "True") {

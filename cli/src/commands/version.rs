@@ -52,7 +52,7 @@ pub(super) async fn version(target: &Target, args: &VersionArgs, console: &Conso
         }
     }
     if versions.instance.is_some_and(|found| found != versions.plugin) {
-        console.print_error("warning: the instance runs another release than this plugin; `kubectl seedbed up` of the newer one updates it");
+        console.print_error("warning: the instance and this plugin have different Seedbed versions; run `kubectl seedbed up` with the newer version to update the instance");
     }
     result
 }
@@ -94,7 +94,7 @@ async fn of_deployments(seed: &SeedCluster) -> String {
     let tags: BTreeSet<_> =
         found.into_iter().filter_map(image).map(|image| tag_of(&image).to_owned()).collect();
     if tags.is_empty() {
-        format!("unknown: found no Deployment of the chart {OPERATOR}")
+        format!("unknown: no Deployment of the chart {OPERATOR} found")
     } else {
         Vec::from_iter(tags).join(", ")
     }

@@ -56,14 +56,18 @@ pub(super) async fn provide(
     if let Some(instance) = seed.instance.as_ref().filter(|_| choose(wanted, &all).is_none()) {
         let version =
             wanted.map_or_else(|| bundled::default_version().to_owned(), |wanted| wanted.to_string());
-        console.print_step("release", &format!("the instance lacks {version}, and gets it now"));
+        console
+            .print_step("release", &format!("Kubernetes {version} is not installed yet; installing it now"));
         // Only that process becomes root.
         let mut command = Command::new(env::current_exe().map_err(Error::file("read", "/proc/self/exe"))?);
         command.args(["--instance", instance.name(), "release", "add", &version]);
         command.env("SEEDBED_STATE", instance.root()).env(START_TIME_VARIABLE, console.started().to_string());
         let status = command.stdout(std::io::stderr()).status().map_err(Error::run("release add"))?;
         if !status.success() {
-            return Err(Error::Step { what: format!("getting {version}"), status: status.to_string() });
+            return Err(Error::Step {
+                what: format!("installing Kubernetes {version}"),
+                status: status.to_string(),
+            });
         }
         all = available(seed).await?;
     }
@@ -73,11 +77,7 @@ pub(super) async fn provide(
         } else {
             all.iter().map(Version::to_string).collect::<Vec<_>>().join(", ")
         };
-        let expected = wanted.map_or("one".to_owned(), |wanted| wanted.to_string());
-        Error::unexpected(
-            "the releases of the seed",
-            found,
-            format!("{expected}: `kubectl seedbed release build` provides one"),
-        )
+        let version = wanted.map(|wanted| format!(" {wanted}")).unwrap_or_default();
+        Error::message(format!("the seed cluster has no release for Kubernetes{version} (available: {found}): create one with `kubectl seedbed release build`"))
     })
 }

@@ -28,7 +28,7 @@ impl FromStr for NodeFilter {
             ("server" | "servers", Some(numbers)) => Ok(Self::Role { is_server: true, numbers }),
             ("agent" | "agents", Some(numbers)) => Ok(Self::Role { is_server: false, numbers }),
             _ => Err(format!(
-                "found {text}, expected a node filter such as all, server:0, agent:* or agent:1-2"
+                "invalid node filter \"{text}\": expected a filter such as all, server:0, agent:* or agent:1-2"
             )),
         }
     }

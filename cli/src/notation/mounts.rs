@@ -71,7 +71,9 @@ pub(crate) fn refuse_as_directory(source: &str) -> Option<String> {
     if source.contains('$') {
         Some(format!("{source} does not exist, and its variables are not expanded: write the path itself"))
     } else if extension.is_some_and(|extension| OF_FILES.iter().any(|known| extension == *known)) {
-        Some(format!("{source} does not exist, and has the name of a file: create it, or correct the path"))
+        Some(format!(
+            "{source} does not exist, and its name looks like a file name: create it, or correct the path"
+        ))
     } else {
         None
     }
@@ -85,10 +87,10 @@ pub(crate) fn is_read_only(options: &str) -> Result<bool, String> {
         "" | "rw" | "z" | "Z" | "cached" | "consistent" | "delegated" | "nocopy" | "private" | "rprivate" => {
             Ok(is_read_only)
         }
-        "shared" | "rshared" | "slave" | "rslave" => {
-            Err(format!("mounts do not propagate between the computer and its nodes: remove {option}"))
-        }
-        _ => Err(format!("found the option {option}, expected ro or rw")),
+        "shared" | "rshared" | "slave" | "rslave" => Err(format!(
+            "mount propagation between your computer and the nodes is not supported: remove {option}"
+        )),
+        _ => Err(format!("unknown mount option \"{option}\": expected ro or rw")),
     })
 }
 
@@ -105,7 +107,7 @@ fn parse(text: &str, may_create: bool) -> Result<Value, String> {
     let (text, filters) = NodeFilter::split(text);
     if !filters.is_empty() && !filters.contains(&NodeFilter::All) {
         return Err(format!(
-            "the flag is for all nodes: write {text}, or select nodes in a configuration file"
+            "this flag applies to all nodes: write {text}, or select nodes in a config file"
         ));
     }
     let has_keys = !text.contains(":/") && text.contains('=');
@@ -115,7 +117,7 @@ fn parse(text: &str, may_create: bool) -> Result<Value, String> {
         .map_err(|error| format!("cannot read {source}: {error}"))?;
     let refusal = match directory.metadata() {
         Ok(found) if found.is_dir() => None,
-        Ok(_) => Some(format!("{source} is no directory: mount the one that contains it")),
+        Ok(_) => Some(format!("{source} is not a directory: mount the directory that contains it")),
         Err(_) if has_keys || !may_create => Some(format!("{source} does not exist: create it first")),
         Err(_) if !source.contains('/') => {
             Some(format!("Seedbed has no named volumes: for a new directory, write ./{source}"))
@@ -144,7 +146,7 @@ fn by_keys(text: &str) -> Result<(&str, &str, bool), String> {
             ("readonly" | "ro", value @ ("true" | "1" | "false" | "0")) => {
                 is_read_only = matches!(value, "true" | "1");
             }
-            _ => return Err(format!("found {field}, {EXPECTED}")),
+            _ => return Err(format!("invalid field \"{field}\": {EXPECTED}")),
         }
     }
     Ok((source, path, is_read_only))
@@ -180,8 +182,8 @@ mod tests {
             (":/src", "./src:/src"),
             (".:src", "./src:/src"),
             ("cache:/src", "write ./cache"),
-            ("./missing.yaml:/a.yaml", "the name of a file"),
-            ("Cargo.toml:/a", "no directory"),
+            ("./missing.yaml:/a.yaml", "like a file name"),
+            ("Cargo.toml:/a", "not a directory"),
             (".:/src:rshared", "remove rshared"),
             (".:/src:readonly", "expected ro or rw"),
             (".:/src@agent:0", "write .:/src,"),

@@ -16,13 +16,13 @@ pub(crate) struct Ports(pub(crate) Vec<Value>);
 /// Parses `[ADDRESS:]HOST_PORT:PORT[/tcp][@FILTER]`, in which both ports can be ranges.
 pub(crate) fn parse_ports(text: &str) -> Result<Ports, String> {
     const EXPECTED: &str =
-        "expected two TCP ports and perhaps an IP address, such as 8080:80 or 0.0.0.0:8080:80";
+        "expected two TCP ports and an optional IP address, such as 8080:80 or 0.0.0.0:8080:80";
     // A port leads to whichever load balancer or node has it.
     let (text, _) = NodeFilter::split(text);
     let (text, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     match protocol.to_ascii_lowercase().as_str() {
         "tcp" => {}
-        "udp" | "sctp" => return Err("only TCP ports are published: use the address of the node or the load balancer, which this computer reaches".to_owned()),
+        "udp" | "sctp" => return Err("only TCP ports can be published: connect directly to the address of the node or load balancer, which this computer can reach".to_owned()),
         _ => return Err(EXPECTED.to_owned()),
     }
     let mut fields = text.rsplitn(3, ':');
@@ -30,7 +30,7 @@ pub(crate) fn parse_ports(text: &str) -> Result<Ports, String> {
     let ports = range(last).ok_or(EXPECTED)?;
     let host_ports = match fields.next() {
         None | Some("" | "0") => {
-            return Err(format!("Seedbed chooses no random port: name both, as in {last}:{last}"));
+            return Err(format!("random ports are not supported: specify both ports, as in {last}:{last}"));
         }
         Some(text) => range(text).ok_or(EXPECTED)?,
     };

@@ -26,7 +26,7 @@ pub(crate) fn parse_size(text: &str) -> Result<String, &'static str> {
 pub(crate) fn parse_cpus(text: &str) -> Result<u8, &'static str> {
     let whole = text.split_once('.').filter(|(_, rest)| rest.bytes().all(|digit| digit == b'0'));
     let count = whole.map_or(text, |(whole, _)| whole).parse();
-    count.map_err(|_| "expected a whole number of processors, such as 2")
+    count.map_err(|_| "expected a whole number of CPUs, such as 2")
 }
 
 fn bytes(size: &str) -> Option<u64> {

@@ -81,10 +81,13 @@ impl Computer {
 
 pub(super) fn read_text(path: &Path) -> Result<Text, String> {
     let refused = |what: &str| {
-        format!("{} is {what}, and nodes get only directories, and text files up to 64 KiB", path.display())
+        format!(
+            "{} is {what}, but only directories and text files up to 64 KiB can be passed to nodes",
+            path.display()
+        )
     };
     let unreadable = |error: io::Error| match error.kind() {
-        io::ErrorKind::InvalidData => refused("no text"),
+        io::ErrorKind::InvalidData => refused("not a text file"),
         _ => format!("cannot read {}: {error}", path.display()),
     };
     match fs::metadata(path).map_err(unreadable)? {

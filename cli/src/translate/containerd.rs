@@ -8,9 +8,9 @@ use super::{draft::Draft, parse_yaml, source::Item};
 use crate::blueprint::push;
 
 pub(super) const OWN_REGISTRY: &str =
-    "each instance has a registry, which `kubectl seedbed image load` fills";
+    "each instance has its own registry, to which you add images with `kubectl seedbed image load`";
 pub(super) const CREDENTIALS: &str =
-    "put authorities into spec.containerd.trustedCAs, and passwords into imagePullSecrets";
+    "put CA certificates into spec.containerd.trustedCAs, and passwords into imagePullSecrets";
 const HOSTS_DIRECTORY: &str = "/etc/containerd/certs.d";
 /// containerd reads the files in the order of their names, so this one overrides those of Seedbed.
 const DROP_IN: &str = "/etc/containerd/conf.d/user-patches.toml";
@@ -36,7 +36,7 @@ pub(super) fn read_patches<'a>(merges: &Item<'a>, operations: &Item<'a>, draft: 
                 );
             }
             _ => operation
-                .lose("only add and replace without an index are translated: write containerdConfigPatches"),
+                .lose("only add and replace operations without an index can be translated: use containerdConfigPatches"),
         }
     }
     if settings.is_null() {
@@ -74,7 +74,7 @@ fn read_table<'a>(path: &[&str], item: &Item<'a>, settings: &mut Value, draft: &
                 item.note("nodes read that directory anyway; spec.containerd.registryMirrors writes to it");
             } else {
                 item.lose(format!(
-                    "nodes find the images of add-ons through {HOSTS_DIRECTORY}: put your files there"
+                    "nodes pull add-on images through {HOSTS_DIRECTORY}: put your files there"
                 ));
             }
         }
@@ -82,18 +82,18 @@ fn read_table<'a>(path: &[&str], item: &Item<'a>, settings: &mut Value, draft: &
             item.lose(format!("put it into a hosts.toml below {HOSTS_DIRECTORY}"));
         }
         [.., "base_runtime_spec"] if value == "/etc/containerd/cri-base.json" => {
-            item.note("left out, because only the nodes of kind have and need that file");
+            item.note("ignored, because only kind nodes have and need that file");
         }
         ["root" | "state" | "imports"] | ["grpc", "address"] => {
-            item.lose("Seedbed relies on the paths of containerd: remove it");
+            item.lose("Seedbed relies on containerd's default paths: remove it");
         }
         ["plugins", _, "snapshotter"] | ["plugins", _, "containerd", "snapshotter"]
             if value != "overlayfs" =>
         {
-            item.lose("nodes keep their images with overlayfs: remove it");
+            item.lose("nodes always use the overlayfs snapshotter: remove it");
         }
         [.., "runc", "options", "SystemdCgroup"] => {
-            item.note("left out, because each node chooses the cgroup driver that works on its machine");
+            item.note("ignored, because each node chooses the cgroup driver that works on its machine");
         }
         [] => item.lose("expected a table"),
         _ => {
@@ -120,7 +120,7 @@ pub(super) fn check_file(path: &Path, content: &str) -> Result<(), String> {
         return Ok(());
     }
     if path.ends_with("_default/hosts.toml") {
-        return Err("nodes find the images of add-ons through _default/hosts.toml: put your mirrors into spec.containerd.registryMirrors".to_owned());
+        return Err("nodes pull add-on images through _default/hosts.toml: put your mirrors into spec.containerd.registryMirrors".to_owned());
     }
     let hosts = toml::from_str::<Value>(content)
         .map_err(|error| format!("{} is invalid TOML: {}", path.display(), error.message()))?;
@@ -141,7 +141,7 @@ pub(super) fn read_registries<'a>(text: &str, origin: &Item<'a>, draft: &mut Dra
             add_mirror(&registry, &fields.take("endpoint"), draft);
             fields.lose(
                 "rewrite",
-                "containerd rewrites no names: for a prefix, end the endpoint with /v2/PREFIX",
+                "containerd cannot rewrite image names: to add a prefix, end the endpoint with /v2/PREFIX",
             );
         }
         config.lose("configs", CREDENTIALS);
@@ -165,7 +165,7 @@ fn add_mirror<'a>(registry: &str, endpoints: &Item<'a>, draft: &mut Draft<'a>) {
         });
         if is_local {
             endpoint.note(format!(
-                "this is the node itself, where no NodePort answers on loopback; your computer is {COMPUTER}"
+                "this address is the node itself, and NodePorts do not listen on loopback; to reach your computer, use {COMPUTER}"
             ));
         } else if url.host() == Some(COMPUTER) {
             let port = url.port_u16().unwrap_or(if url.scheme_str() == Some("http") { 80 } else { 443 });
@@ -199,7 +199,7 @@ fn check_name(url: &http::Uri) -> Result<(), String> {
         !host.contains(['.', ':']) || host.ends_with(".localhost") || host == "host.docker.internal";
     if is_of_docker && !is_loopback(url) {
         return Err(format!(
-            "only Docker's network knows {host}: {OWN_REGISTRY}, or use the mirror's address"
+            "{host} resolves only in Docker's network: use the mirror's address instead. Also, {OWN_REGISTRY}"
         ));
     }
     Ok(())

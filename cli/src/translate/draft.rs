@@ -65,9 +65,9 @@ impl<'a> Draft<'a> {
         let Some(text) = image.text().filter(|text| !text.is_empty()) else { return };
         match (image.check(version_of_image(&text)), &self.blueprint.version) {
             (None, _) => {}
-            (Some(None), _) => image.note("the cluster gets the newest version that the seed has"),
+            (Some(None), _) => image.note("the cluster uses the newest version that the seed cluster has"),
             (Some(Some(version)), Some(other)) if version != other => {
-                image.lose(format!("all nodes start with one version, {other}"));
+                image.lose(format!("all nodes must start with the same version, {other}"));
             }
             (Some(Some(version)), _) => self.blueprint.version = Some(version.to_owned()),
         }
@@ -114,7 +114,9 @@ impl<'a> Draft<'a> {
                 if !(has_control_plane && node.is_control_plane) {
                     continue;
                 }
-                place.origin.note("control planes are equal, so all get it");
+                place
+                    .origin
+                    .note("all control plane nodes have the same settings, so this applies to all of them");
             }
             if is_hidden(entry, &node.spec) {
                 place.origin.lose("a mounted directory would hide a file: put the file into that directory on your computer");
@@ -128,7 +130,7 @@ impl<'a> Draft<'a> {
                 .any(|other| other[key] == entry[key] && other != entry)
             {
                 place.origin.lose(format!(
-                    "an earlier entry has {} for this node, or for another control plane: keep one of them",
+                    "an earlier entry has {} for this node, or for another control plane node: keep one of them",
                     place.path.display()
                 ));
             } else {
@@ -152,7 +154,7 @@ impl<'a> Draft<'a> {
         if node.is_some() && readers.is_empty() {
             return setting
                 .item
-                .note(format!("left out, because this node does not read a {}", setting.target.kind()));
+                .note(format!("ignored, because this node does not read a {}", setting.target.kind()));
         }
         if self.set_field(&setting, &readers) {
             return;
@@ -160,7 +162,7 @@ impl<'a> Draft<'a> {
         match node.filter(|node| Some(*node) != first).and_then(|node| self.nodes.get_mut(node)) {
             None => self.settings.push(setting),
             Some(node) if node.is_control_plane => {
-                setting.item.lose("only the first control plane can have settings of its own: set this for the whole cluster");
+                setting.item.lose("only the first control plane node can have its own settings: set this for the whole cluster");
             }
             Some(worker) => worker.settings.push(setting),
         }
@@ -216,7 +218,7 @@ impl<'a> Draft<'a> {
         for (port, item) in ports_on_loopback {
             if blueprint.spec["ports"].as_array().is_some_and(|ports| ports.contains(&port)) {
                 item.note(
-                    "only this computer reaches the port; for others, publish it on the address 0.0.0.0",
+                    "only this computer can reach the port; to allow other computers, publish it on the address 0.0.0.0",
                 );
             }
         }
@@ -225,12 +227,12 @@ impl<'a> Draft<'a> {
             nodes.into_iter().partition(|node| node.is_control_plane);
         let mut control_plane = control_planes.first().map_or(json!({}), |first| first.spec.clone());
         if control_planes.iter().any(|node| node.spec != control_plane) {
-            origin.note("control planes are equal, so all get the labels and taints of the first");
+            origin.note("all control plane nodes have the same settings, so they all get the labels and taints of the first one");
         }
         match control_planes.len() {
             1 => {}
             count @ (3 | 5) => control_plane["replicas"] = count.into(),
-            count => origin.lose(format!("found {count} control planes, expected 1, 3 or 5")),
+            count => origin.lose(format!("found {count} control plane nodes, expected 1, 3 or 5")),
         }
         let patches = kubeadm::for_cluster(&settings, control_plane["replicas"].is_null());
         set_patches(&mut blueprint.spec, &patches);
@@ -295,15 +297,15 @@ fn open_mirror(port: u16, endpoint: &Item, spec: &mut Value) {
     let ports = spec.get_mut("ports").and_then(Value::as_array_mut).into_iter().flatten();
     match ports.filter(|entry| entry["hostPort"] == port).collect::<Vec<_>>().as_mut_slice() {
         [] => endpoint.note(format!(
-            "nodes reach port {port} of your computer only if its program listens on all addresses"
+            "nodes reach port {port} of your computer only if the process behind it listens on all addresses"
         )),
         [entry] if entry["address"].is_null() => {
             entry["address"] = "0.0.0.0".into();
-            endpoint.note(format!("port {port} is published on all addresses, as by Docker, so that nodes reach it; other computers do too"));
+            endpoint.note(format!("port {port} is published on all addresses, as in Docker, so that nodes can reach it; other computers can reach it too"));
         }
         entries if entries.iter().any(|entry| entry["address"] == "0.0.0.0" || entry["address"] == "::") => {}
         _ => endpoint.lose(format!(
-            "nodes do not reach port {port} on the address on which it is published: use 0.0.0.0"
+            "nodes cannot reach port {port} on the address on which it is published: use 0.0.0.0"
         )),
     }
 }

@@ -59,7 +59,7 @@ pub(super) fn read<'a>(mut file: Fields<'a>, computer: &Computer, counts: NodeCo
     options(file.take("options").fields(), &mut draft);
     host_aliases(&file.take("hostAliases"), &mut draft);
     k3s::add_volumes(&mut draft);
-    file.lose("network", "each cluster has a network of its own, without Docker's containers: remove it");
+    file.lose("network", "each cluster has its own network, and cannot join a Docker network: remove it");
     match file.take("subnet") {
         subnet if subnet.value == "auto" => {
             subnet.note("every cluster gets a free range, and its nodes keep their addresses");
@@ -69,7 +69,7 @@ pub(super) fn read<'a>(mut file: Fields<'a>, computer: &Computer, counts: NodeCo
         }
         _ => {}
     }
-    file.note("token", "left out, because nodes join with tokens that the operator creates");
+    file.note("token", "ignored, because nodes join with tokens that the operator creates");
     draft
 }
 
@@ -79,7 +79,7 @@ fn port<'a>(item: &Item<'a>, draft: &mut Draft<'a>) {
     let parsed = node_filters(&filters);
     let is_for_some = !parsed.is_empty() && !parsed.contains(&NodeFilter::LoadBalancer);
     if is_for_some && matching(&parsed, draft).len() < draft.nodes.len() {
-        filters.note("the port leads to a load balancer that has it, or else to any node that accepts it");
+        filters.note("the port is forwarded to a load balancer that has this port, or otherwise to any node that accepts it");
     }
     let Some(entries) = item.check(parse_ports(&fields.take("port").text().unwrap_or_default())) else {
         return;
@@ -105,10 +105,12 @@ fn volume<'a>(item: &Item<'a>, computer: &Computer, draft: &mut Draft<'a>) -> Op
     let located = mounts::locate(source, computer, item)?;
     if !source.contains('/') && !source.starts_with(['.', '~']) {
         if !located.exists() {
-            item.lose(format!("{source} is a volume of Docker, which nodes cannot mount: for a new directory, write ./{source}"));
+            item.lose(format!(
+                "{source} is a Docker volume, which nodes cannot mount: for a new directory, write ./{source}"
+            ));
             return None;
         }
-        item.note(format!("nodes get {}, not the volume {source} of Docker", located.display()));
+        item.note(format!("nodes mount {}, not the Docker volume {source}", located.display()));
     }
     (!nodes.is_empty()).then(|| {
         k3s_files::add_mount(&located, &Place { path, nodes, is_read_only, origin: item.clone() }, draft);
@@ -141,18 +143,18 @@ fn variable(item: &Item, draft: &Draft) -> Option<(String, Value)> {
     let (field, value) = item.check(match name.to_ascii_uppercase().trim_start_matches("CONTAINERD_") {
         _ if nodes.is_empty() => return None,
         _ if value.is_empty() => {
-            item.note("left out, because it has no value");
+            item.note("ignored, because it has no value");
             return None;
         }
         "HTTP_PROXY" | "HTTPS_PROXY" if value.contains('@') => {
-            Err("a password does not belong in a DevCluster: write a drop-in of containerd.service with contentFrom of spec.files")
+            Err("a password does not belong in a DevCluster: add a drop-in for containerd.service to spec.files, with contentFrom")
         }
         "HTTP_PROXY" => Ok(("http", proxy_url(value).into())),
         "HTTPS_PROXY" => Ok(("https", proxy_url(value).into())),
         "NO_PROXY" => Ok(("noProxy", value.split([',', ' ']).filter(|host| !host.is_empty()).collect())),
-        _ => Err("nodes do not run k3s: for a variable of the kubelet or containerd, write a drop-in of systemd with spec.files"),
+        _ => Err("nodes do not run k3s: to set a variable for the kubelet or containerd, add a systemd drop-in to spec.files"),
     })?;
-    item.note("the variables of a proxy count for image pulls only, on all nodes, and only with HTTP_PROXY or HTTPS_PROXY");
+    item.note("proxy variables apply only to image pulls, on all nodes, and only if HTTP_PROXY or HTTPS_PROXY is set");
     Some((field.to_owned(), value))
 }
 
@@ -179,11 +181,11 @@ fn host_aliases(aliases: &Item, draft: &mut Draft) {
 fn registries<'a>(mut fields: Fields<'a>, computer: &Computer, draft: &mut Draft<'a>) {
     let create = fields.take("create");
     if create.value["volumes"].as_array().is_some_and(|volumes| !volumes.is_empty()) {
-        create.note(format!("left out, and nothing is stored in its volumes, because {OWN_REGISTRY}"));
+        create.note(format!("ignored, and nothing is stored in its volumes, because {OWN_REGISTRY}"));
     } else if create.is_set() {
-        create.note(format!("left out, because {OWN_REGISTRY}"));
+        create.note(format!("ignored, because {OWN_REGISTRY}"));
     }
-    fields.lose("use", &format!("nodes do not reach Docker's containers by name: {OWN_REGISTRY}"));
+    fields.lose("use", &format!("nodes cannot reach Docker containers by name: {OWN_REGISTRY}"));
     let config = fields.take("config");
     let text = match config.text().filter(|text| !text.is_empty()) {
         Some(path) if !path.contains('\n') && !path.starts_with('{') => {
@@ -195,9 +197,8 @@ fn registries<'a>(mut fields: Fields<'a>, computer: &Computer, draft: &mut Draft
 }
 
 fn options<'a>(mut fields: Fields<'a>, draft: &mut Draft<'a>) {
-    fields.note("k3d", "left out, because these options are about the command k3d and its containers; --timeout says how long this command waits");
-    fields
-        .note("kubeconfig", "left out: this command always adds the context of the cluster, and selects it");
+    fields.note("k3d", "ignored, because these options apply to the k3d command and its containers; --timeout sets how long this command waits");
+    fields.note("kubeconfig", "ignored: this command always adds the context of the cluster, and selects it");
     let mut k3s = fields.take("k3s").fields();
     for (list, name) in [("nodeLabels", "label"), ("extraArgs", "arg")] {
         for item in k3s.take(list).list() {
@@ -218,18 +219,18 @@ fn options<'a>(mut fields: Fields<'a>, draft: &mut Draft<'a>) {
         let Some(text) = item.text().filter(|size| !size.is_empty()) else { continue };
         let Some(size) = item.check(docker_size(&text).ok_or("expected a size such as 4g")) else { continue };
         if !draft.nodes.iter().any(|node| node.is_control_plane == is_control_plane) {
-            item.note("left out, because the cluster has no such nodes");
+            item.note("ignored, because the cluster has no such nodes");
         }
         for node in draft.nodes.iter_mut().filter(|node| node.is_control_plane == is_control_plane) {
             node.spec["machine"]["memory"] = size.as_str().into();
         }
     }
-    runtime.note("labels", "left out, because nodes are no containers of Docker");
-    runtime.lose("gpuRequest", "machines get no devices of the computer: remove it");
-    runtime.lose("hostPidMode", "machines do not see the processes of the computer: remove it");
+    runtime.note("labels", "ignored, because nodes are not Docker containers");
+    runtime.lose("gpuRequest", "nodes cannot use your computer's devices: remove it");
+    runtime.lose("hostPidMode", "nodes cannot see your computer's processes: remove it");
     runtime.lose(
         "ulimits",
-        "set limits such as LimitNOFILE in a drop-in of containerd.service, with spec.files",
+        "set limits such as LimitNOFILE in a drop-in for containerd.service, with spec.files",
     );
 }
 
@@ -251,7 +252,7 @@ fn selected(filters: &Item, draft: &Draft) -> Vec<usize> {
     let parsed = if filters.is_set() { node_filters(filters) } else { vec![NodeFilter::All] };
     let nodes = matching(&parsed, draft);
     if nodes.is_empty() && !parsed.is_empty() {
-        filters.note("the entry is left out, because the cluster has no such node");
+        filters.note("the entry is ignored, because the cluster has no such node");
     }
     nodes
 }

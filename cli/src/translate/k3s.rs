@@ -20,8 +20,8 @@ pub(super) const COMPONENTS: [(&str, &str); 4] = [
 const NEEDLESS: [(&str, &str); 9] = [
     ("cluster-init", "every cluster has etcd"),
     ("debug", "nodes do not run k3s"),
-    ("disable-cloud-controller", "no cluster has a cloud controller"),
-    ("disable-helm-controller", "no cluster has the Helm controller of k3s"),
+    ("disable-cloud-controller", "Seedbed's clusters have no cloud controller"),
+    ("disable-helm-controller", "Seedbed's clusters do not run the k3s Helm controller"),
     ("disable-network-policy", "only an add-on or another pod network enforces NetworkPolicies"),
     ("egress-selector-mode", "the API server reaches nodes and pods directly"),
     ("prefer-bundled-bin", "nodes do not run k3s"),
@@ -41,15 +41,15 @@ pub(super) fn argument<'a>(
     match (flag, value) {
         _ if nodes.is_empty() => {}
         ("disable-kube-proxy" | "secrets-encryption", "false") => {
-            item.note("left out, because that is the default");
+            item.note("ignored, because that is the default");
         }
         ("disable-kube-proxy", _) => skip_phase("addon/kube-proxy", item, draft),
         ("secrets-encryption", _) => draft.spec()["apiServer"]["encryptionAtRest"] = json!({}),
         _ if let Some((_, reason)) = NEEDLESS.iter().find(|(name, _)| *name == flag) => {
-            item.note(format!("left out, because {reason}"));
+            item.note(format!("ignored, because {reason}"));
         }
         (_, "") => item.lose(format!(
-            "--{flag} has no value, or kubeadm has nothing like it: write --{flag}=VALUE, or remove it"
+            "--{flag} has no value, or kubeadm has no equivalent: write --{flag}=VALUE, or remove it"
         )),
         ("disable", _) => value.split(',').for_each(|name| disable(name.trim(), item, draft)),
         ("tls-san", _) => value.split(',').for_each(|name| draft.add_name_of_api_server(name.trim())),
@@ -62,7 +62,7 @@ pub(super) fn argument<'a>(
         ("flannel-backend", "none") => draft.spec()["cni"]["type"] = "None".into(),
         ("flannel-backend", "vxlan" | "host-gw") => {
             item.note(
-                "left out, because nodes route the traffic of pods directly; --cni flannel installs Flannel",
+                "ignored, because nodes route the traffic of pods directly; --cni flannel installs Flannel",
             );
         }
         ("node-label", _) => value.split(',').for_each(|label| draft.add_label(label, nodes)),
@@ -78,7 +78,9 @@ pub(super) fn argument<'a>(
         ("kube-proxy-arg", _) => {
             item.lose("kube-proxy takes no arguments here: patch its KubeProxyConfiguration in spec.kubeadm.patches");
         }
-        _ => item.lose(format!("kubeadm has nothing like --{flag} of k3s: see the fields of DevCluster")),
+        _ => item.lose(format!(
+            "kubeadm has no equivalent of the k3s flag --{flag}: see the fields of DevCluster"
+        )),
     }
 }
 
@@ -121,7 +123,7 @@ fn of_component<'a>(
 ) {
     let (name, value) = split(argument);
     if draft.nodes.iter().enumerate().any(|(index, node)| node.is_control_plane && !nodes.contains(&index)) {
-        item.note("control planes are equal, so all get the argument");
+        item.note("all control plane nodes have the same settings, so they all get the argument");
     }
     let path = [component, &["extraArgs"]].concat();
     draft.add(Setting::argument(ClusterConfiguration, &path, name, &item.with(value.into())), None);

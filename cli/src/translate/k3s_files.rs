@@ -24,8 +24,8 @@ const INPUTS: [&str; 4] = [MANIFESTS, REGISTRIES, CONFIG, CONFIG_DIRECTORY];
 const DATA: &str = "/var/lib/rancher/k3s";
 /// Directories below `DATA` that have no counterpart, with what to do instead.
 const INTERNAL: [(&str, &str); 7] = [
-    ("agent/images", "nodes import no archives from a directory: use `kubectl seedbed image load`"),
-    ("agent/etc", "put settings of containerd into a file in /etc/containerd/conf.d"),
+    ("agent/images", "nodes do not import image archives from a directory: use `kubectl seedbed image load`"),
+    ("agent/etc", "put containerd settings into a file in /etc/containerd/conf.d"),
     ("agent", "nodes keep their images and their state on their own disks: remove it"),
     (
         "server/db",
@@ -33,7 +33,7 @@ const INTERNAL: [(&str, &str); 7] = [
     ),
     ("server/tls", "the operator creates the keys of a cluster: remove it"),
     ("server/cred", "the operator creates the keys of a cluster: remove it"),
-    ("server/static", "the API server serves no charts: put their URLs into spec.addons"),
+    ("server/static", "the API server does not serve charts: put their URLs into spec.addons"),
 ];
 /// The manifests that k3s itself writes into a mounted directory.
 const PACKAGED: [&str; 7] = [
@@ -86,7 +86,7 @@ pub(super) fn add_mount<'a>(source: &Path, place: &Place<'a>, draft: &mut Draft<
     if Path::new(DATA).join("server").starts_with(path) {
         origin.note("the objects, keys and images of the cluster are not stored here, and are deleted with it: `kubectl seedbed snapshot create` keeps them");
     } else if is_of_k3s(path) {
-        origin.note("nodes do not run k3s, so its configuration counts only as it is now");
+        origin.note("nodes do not run k3s, so the k3s configuration is translated once, and later changes have no effect");
     }
     mounts::add(source, place, draft);
 }
@@ -118,7 +118,7 @@ fn read_input<'a>(source: &Path, place: &Place<'a>, draft: &mut Draft<'a>) {
     let origin = &place.origin;
     if !source.exists() {
         return origin.lose(format!(
-            "{} does not exist, and is read only now: create it, or correct the path",
+            "{} does not exist, but its contents are needed to create the cluster: create it, or correct the path",
             source.display()
         ));
     }
@@ -127,7 +127,7 @@ fn read_input<'a>(source: &Path, place: &Place<'a>, draft: &mut Draft<'a>) {
     } else {
         "settings of the DevCluster"
     };
-    origin.note(format!("{} becomes {result}, so later changes of it have no effect", source.display()));
+    origin.note(format!("{} becomes {result}, so later changes to it have no effect", source.display()));
     let files = if source.is_dir() {
         let below = origin.check(files_below(source)).unwrap_or_default();
         below.iter().map(|file| (source.join(file), place.below(file))).collect()
@@ -141,7 +141,7 @@ fn read_input<'a>(source: &Path, place: &Place<'a>, draft: &mut Draft<'a>) {
             .extension()
             .is_some_and(|found| ["yaml", "yml", "json", "skip"].iter().any(|known| found == *known));
         if is_packaged || !is_read || file.with_added_extension("skip").exists() {
-            origin.note(format!("{} is left out, because k3s would skip or replace it", file.display()));
+            origin.note(format!("{} is ignored, because k3s would skip or replace it", file.display()));
         } else if let Some(text) = origin.check(read_text(&file)) {
             add_file(&text, &place, draft);
         }
@@ -178,7 +178,7 @@ fn add_manifest<'a>(text: &str, path: &Path, origin: &Item<'a>, draft: &mut Draf
 
 /// Returns the number of objects, or why they cannot be an add-on.
 fn check_manifest(text: &str) -> Result<usize, String> {
-    const LATER: &str = "apply it with kubectl when the cluster runs";
+    const LATER: &str = "apply it with kubectl when the cluster is running";
     let mut objects = parse_yaml(text).map_err(|error| format!("is invalid YAML: {error}"))?;
     objects.retain(|object| !object.is_null());
     let is_of_helm =
@@ -193,7 +193,7 @@ fn check_manifest(text: &str) -> Result<usize, String> {
             "has more than {MAX_MANIFEST_CHARACTERS} characters: put its URL into spec.addons, or {LATER}"
         ))
     } else if objects.iter().any(is_of_helm) {
-        Err("needs the Helm controller of k3s: put the chart and its values into spec.addons".to_owned())
+        Err("needs the k3s Helm controller: put the chart and its values into spec.addons".to_owned())
     } else if mounts::has_key(text) || objects.iter().any(|object| object["kind"] == "Secret") {
         Err(format!("contains a Secret, which does not belong in a DevCluster: {LATER}"))
     } else if objects.iter().any(is_defined) {

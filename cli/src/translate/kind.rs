@@ -50,7 +50,7 @@ pub(super) fn read<'a>(mut file: Fields<'a>, computer: &Computer) -> Draft<'a> {
         for item in node.take("extraPortMappings").list() {
             if port(&item, &mut draft).is_some_and(|port| *first_nodes.entry(port).or_insert(index) != index)
             {
-                item.note("another node has this containerPort too, and both ports lead to the first node that accepts it");
+                item.note("another node has this containerPort too, and both ports are forwarded to the first node that accepts it");
             }
         }
         for item in node.take("extraMounts").list() {
@@ -63,10 +63,10 @@ pub(super) fn read<'a>(mut file: Fields<'a>, computer: &Computer) -> Draft<'a> {
 
 fn mount(item: &Item, node: usize, computer: &Computer, draft: &mut Draft) {
     let mut fields = item.fields();
-    fields.note("selinuxRelabel", "left out, because nodes do not use SELinux");
+    fields.note("selinuxRelabel", "ignored, because nodes do not use SELinux");
     let propagation = fields.take("propagation");
     if propagation.text().is_some_and(|mode| !["", "None"].contains(&mode.as_str())) {
-        propagation.lose("mounts do not propagate between the computer and its nodes: remove it");
+        propagation.lose("mount propagation between your computer and the nodes is not supported: remove it");
     }
     let is_read_only = fields.take("readOnly").flag() == Some(true);
     let source = fields.take("hostPath").text().filter(|source| !source.is_empty());
@@ -85,7 +85,7 @@ fn is_control_plane(node: &mut Fields) -> bool {
         None | Some("" | "control-plane") => true,
         Some("worker") => false,
         Some(other) => {
-            role.lose(format!("found {other}, expected control-plane or worker"));
+            role.lose(format!("unknown role \"{other}\": expected control-plane or worker"));
             false
         }
     }
@@ -116,7 +116,7 @@ fn networking<'a>(mut fields: Fields<'a>, draft: &mut Draft<'a>) {
             search.lose("nodes search only the domain of their cluster: set dnsConfig.searches of your pods");
         }
         search if search.value.is_array() => {
-            search.note("nodes search the domain of their cluster, and none of your computer");
+            search.note("nodes search the domain of their cluster, not the search domains of your computer");
         }
         _ => {}
     }
@@ -131,7 +131,9 @@ fn joined<'a>(map: &Item<'a>) -> Option<Item<'a>> {
 
 fn feature_gates<'a>(gates: &Item<'a>, draft: &mut Draft<'a>) {
     let Some(argument) = joined(gates) else { return };
-    gates.note("the cluster does not start if its version of Kubernetes no longer has one of them");
+    gates.note(
+        "the cluster does not start if one of these feature gates was removed from its Kubernetes version",
+    );
     if !draft.has_argument(ClusterConfiguration, "feature-gates") {
         for (name, value) in gates.entries() {
             value.flag().inspect(|is_on| draft.spec()["featureGates"][name] = json!(is_on));
@@ -175,9 +177,9 @@ fn port<'a>(item: &Item<'a>, draft: &mut Draft<'a>) -> Option<u16> {
         ["listenAddress", "protocol"].map(|name| fields.take(name).text().filter(|text| !text.is_empty()));
     let (host_port, port) =
         item.check(if protocol.is_some_and(|name| !name.eq_ignore_ascii_case("TCP")) {
-            Err("only TCP ports are published: use the address of the node, which this computer reaches")
+            Err("only TCP ports can be published: connect directly to the address of the node, which this computer can reach")
         } else {
-            host_port.zip(port).ok_or("expected hostPort and containerPort: Seedbed chooses no random port")
+            host_port.zip(port).ok_or("expected hostPort and containerPort: random ports are not supported")
         })?;
     let mut entry = json!({"hostPort": host_port, "port": port});
     match address {

@@ -68,7 +68,7 @@ pub(super) fn of_merge_patch<'a>(patch: &Item<'a>) -> Vec<Setting<'a>> {
 /// Returns the settings of an entry of `kubeadmConfigPatchesJSON6902`.
 pub(super) fn of_json_patch<'a>(entry: &Item<'a>) -> Vec<Setting<'a>> {
     let (mut fields, mut settings) = (entry.fields(), Vec::new());
-    fields.note("name", "left out, because a node has only one document of each kind");
+    fields.note("name", "ignored, because a node has only one document of each kind");
     let (group, version) = (fields.take("group").text(), fields.take("version").text());
     let (target, operations) = (target(&fields.take("kind")), fields.take("patch").documents());
     let Some(target) = target else { return settings };
@@ -77,7 +77,9 @@ pub(super) fn of_json_patch<'a>(entry: &Item<'a>) -> Vec<Setting<'a>> {
     }
     for operation in operations.iter().flat_map(Item::list) {
         let Some((names, value, is_entry)) = operation.assignment() else {
-            operation.lose("only add and replace without an index mean the same in Seedbed's documents: write a merge patch");
+            operation.lose(
+                "only add and replace operations without an index can be translated: use a merge patch",
+            );
             continue;
         };
         let path: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -116,7 +118,7 @@ fn split<'a>(target: KubeadmDocument, path: &[&str], item: Item<'a>, settings: &
         // Before v1beta4, arguments were a map.
         [.., list, name] if is_arguments(list) => {
             if item.value.is_null() {
-                return item.lose("Seedbed's arguments cannot be removed: give this one a value");
+                return item.lose("arguments that Seedbed sets cannot be removed: give this one a value");
             }
             settings.push(Setting::argument(target, &path[..path.len() - 1], name, &item));
         }

@@ -46,7 +46,7 @@ pub(crate) fn translate(
         Some((document, unset)) => {
             for name in unset {
                 let variable = report.root(Value::Null).child(&format!("${{{name}}}"), Value::Null);
-                variable.note("the variable is not set, so it is replaced by nothing, as in k3d");
+                variable.note("the variable is not set, so it is replaced with an empty string, as in k3d");
             }
             document
         }

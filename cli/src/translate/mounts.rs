@@ -34,13 +34,13 @@ pub(super) fn add(source: &Path, place: &Place, draft: &mut Draft) {
     if source.exists() && !source.is_dir() {
         if origin.check(read_text(source)).is_some_and(|text| add_file(&text, place, draft)) {
             origin.note(format!(
-                "nodes get a copy of {}, so later changes of either side do not reach the other",
+                "nodes get a copy of {}, so later changes are not synchronized in either direction",
                 source.display()
             ));
         }
     } else if is_shared {
         origin.note(format!(
-            "nodes have files of their own in {}, so they get copies of yours, and do not see later changes",
+            "nodes have their own files in {}, so they get copies of yours, and do not see later changes",
             place.path.display()
         ));
         let files = source.exists().then(|| origin.check(files_below(source))).flatten();
@@ -58,7 +58,7 @@ fn add_directory(source: &Path, place: &Place, draft: &mut Draft) {
     let Place { path, origin, .. } = place;
     if is_reserved(Mount::RESERVED_PATHS, path) {
         return origin.lose(format!(
-            "a node needs or cleans {}, so it stays on the node's disk: remove the mount, or choose another path, such as /data",
+            "nodes use or clean up {}, so it must stay on the node's disk: remove the mount, or choose another path, such as /data",
             path.display()
         ));
     }
@@ -80,7 +80,7 @@ pub(super) fn add_file(text: &Text, place: &Place, draft: &mut Draft) -> bool {
     let path = place.path.to_string_lossy();
     let checked = if has_key(&text.content) {
         Err(format!(
-            "{path} contains a key: put it into a Secret, and name that in contentFrom of spec.files"
+            "{path} contains a key: put it into a Secret, and refer to the Secret with contentFrom in spec.files"
         ))
     } else if is_reserved(&NodeFile::reserved_paths(), &place.path) {
         Err(format!("Seedbed, kubeadm or the system writes {path}: choose another path"))

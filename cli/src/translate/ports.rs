@@ -10,7 +10,7 @@ use crate::blueprint::push;
 pub(super) fn add(port: Value, origin: &Item, draft: &mut Draft) {
     let address_of = |port: &Value| port["address"].as_str().unwrap_or("127.0.0.1").parse::<IpAddr>();
     let Ok(address) = address_of(&port) else {
-        return origin.lose(format!("found the address {}, expected an IP address", port["address"]));
+        return origin.lose(format!("invalid address {}: expected an IP address", port["address"]));
     };
     let ports = &mut draft.spec()["ports"];
     for other in
@@ -26,22 +26,24 @@ pub(super) fn add(port: Value, origin: &Item, draft: &mut Draft) {
             return origin.note("the port is published once on ::, which accepts IPv4 connections too");
         }
         if taken == address || taken.is_unspecified() || address.is_unspecified() {
-            return origin
-                .lose(format!("port {} is published on {taken} already: choose another", port["hostPort"]));
+            return origin.lose(format!(
+                "port {} is already published on {taken}: choose another port",
+                port["hostPort"]
+            ));
         }
     }
     push(ports, port);
 }
 
 pub(super) fn publish_api_server(address: &Item, port: &Item, draft: &mut Draft) {
-    const OWN_ADDRESS: &str = "the API server has an address of its own, which the kubeconfig names";
+    const OWN_ADDRESS: &str = "the API server has its own address, which is in the kubeconfig";
     let address_text = address.text().filter(|text| !["", "127.0.0.1"].contains(&text.as_str()));
     let is_random = port.text().is_none_or(|text| ["", "0", "-1", "random"].contains(&text.as_str()));
     let Some(number) = (!is_random).then(|| port.number()).flatten() else {
         if address_text.is_some() {
             address.lose(format!("{OWN_ADDRESS}: to publish it here too, set its port"));
         } else if address.is_set() {
-            address.note(format!("left out, because {OWN_ADDRESS}"));
+            address.note(format!("ignored, because {OWN_ADDRESS}"));
         }
         if is_random && port.is_set() {
             port.note(format!("no random port is published, because {OWN_ADDRESS}"));

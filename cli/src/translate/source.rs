@@ -83,7 +83,7 @@ impl<'a> Item<'a> {
             Value::Number(_) | Value::Bool(_) => Some(self.value.to_string()),
             _ => None,
         };
-        self.expect(text, "a text")
+        self.expect(text, "a string")
     }
 
     pub(super) fn number(&self) -> Option<u16> {

@@ -32,7 +32,7 @@ pub(crate) fn follow_mounts(blueprint: &mut Blueprint) -> Vec<String> {
         let path = Path::new(&mount.node_path);
         if let Some(parent) = candidates.iter().find(|parent| path.starts_with(parent) && path != **parent) {
             notes.push(format!(
-                "only volumes with the hostPath {} are stored in {}: for those of claims, mount {parent} itself",
+                "only volumes with the hostPath {} are stored in {}: to store the volumes of PersistentVolumeClaims there, mount {parent} itself",
                 mount.node_path, mount.host_path
             ));
         }
@@ -47,7 +47,7 @@ pub(crate) fn follow_mounts(blueprint: &mut Blueprint) -> Vec<String> {
     };
     if addon.is_none() {
         notes.push(format!(
-            "no volumes are created in {directory}, because the cluster lacks the add-on {ADDON}"
+            "no volumes are created in {directory}, because the cluster does not have the add-on {ADDON}"
         ));
         return notes;
     }

@@ -50,7 +50,10 @@ fn read(path: &Path) -> Result<(String, Value), Error> {
 
 /// The parser's message could quote a secret.
 fn invalid(path: &Path) -> Error {
-    Error::unexpected(path.display().to_string(), "no kubeconfig, and left it alone", "one YAML document")
+    Error::message(format!(
+        "{} is not a valid kubeconfig file, so it was not changed: expected a single YAML document",
+        path.display()
+    ))
 }
 
 /// Returns true if the file has contexts of the seed cluster at this address.

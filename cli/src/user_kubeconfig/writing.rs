@@ -40,7 +40,7 @@ impl Lock {
                 Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
                 Err(_) if Instant::now() > deadline => {
                     return Err(io::Error::other(format!(
-                        "another program has locked it; if no kubectl is running, remove {}",
+                        "another process has locked it; if no kubectl is running, remove {}",
                         path.display()
                     )));
                 }

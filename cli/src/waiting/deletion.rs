@@ -23,7 +23,8 @@ pub(crate) async fn until_deleted<K: Object + HasState>(
     console: &Console,
 ) -> Result<(), Error> {
     let Some(other) = successor(seed, object, timeout, console).await? else { return Ok(()) };
-    let message = "deleted, but something has created it again, such as Argo CD: remove it there".to_owned();
+    let message =
+        "deleted, but another client, such as Argo CD, created it again: remove it there".to_owned();
     Err(Error::Unfinished { object: other.state().key.for_kubectl(), message })
 }
 

@@ -60,7 +60,7 @@ pub(crate) struct Waiter<'a> {
 impl Waiter<'_> {
     /// Waits until a cluster has the add-ons in its spec.
     pub(crate) async fn until_addons_run(&self, cluster: &Key) -> Result<(), Error> {
-        self.console.activity("addons", "installing them; you can use the cluster meanwhile");
+        self.console.activity("addons", "installing the add-ons; you can already use the cluster");
         self.until(std::slice::from_ref(cluster), condition::ADDONS_READY).await
     }
 
@@ -211,7 +211,9 @@ fn check_stalled(
 fn describe(expected: &[Key], type_: &str, objects: &BTreeMap<Key, State>) -> String {
     let describe = |key: &Key| match objects.get(key).and_then(|object| object.condition(type_)) {
         Some(found) => format!("  {}: {} ({})", key.for_kubectl(), found.message, found.reason),
-        None => format!("  {}: no condition {type_} yet; check that the operator runs", key.for_kubectl()),
+        None => {
+            format!("  {}: no condition {type_} yet; check that the operator is running", key.for_kubectl())
+        }
     };
     expected.iter().map(describe).collect::<Vec<_>>().join("\n")
 }

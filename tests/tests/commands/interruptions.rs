@@ -40,7 +40,7 @@ const NEW: &[&str] = &["Ready", "/metadata/annotations/seedbed.dev~1unfinished-c
 const POWER: &[&str] = &["/status/powerState", "/status/hibernation/stage"];
 const NETWORK: &[&str] = &["/spec/network"];
 const VERSIONS: &[&str] = &["/spec/version", "VersionDrift"];
-const EXISTS: Option<&str> = Some("exists already");
+const EXISTS: Option<&str> = Some("already exists");
 
 const ROWS: [Row; 20] = [
     Row {
@@ -72,7 +72,13 @@ const ROWS: [Row; 20] = [
         ..ON_CLUSTER
     },
     Row { command: CREATE, setup: &[], after: &[DELETE], fields: NEW, refusal: EXISTS, ..ON_CLUSTER },
-    Row { command: DELETE, setup: &[], before: &[CREATE], refusal: Some("does not exist"), ..ON_CLUSTER },
+    Row {
+        command: DELETE,
+        setup: &[],
+        before: &[CREATE],
+        refusal: Some("not found in namespace"),
+        ..ON_CLUSTER
+    },
     Row { command: "snapshot restore good", setup: &[CREATE, "snapshot create a good"], ..ON_CLUSTER },
     Row { command: "cluster hibernate a", after: &["cluster wake a"], fields: POWER, ..ON_CLUSTER },
     Row { command: "cluster wake a", before: &["cluster hibernate a"], fields: POWER, ..ON_CLUSTER },

@@ -21,18 +21,18 @@ pub(super) async fn print(
         Err(Error::Unfinished { object: Key::of(&cluster).for_kubectl(), message: message.to_owned() })
     };
     if cluster.spec.api_server.as_ref().is_none_or(|api_server| api_server.audit.is_none()) {
-        return problem("it writes no audit log: set spec.apiServer.audit to {}");
+        return problem("audit logging is not enabled: set spec.apiServer.audit to {}");
     }
     let program = ["sh", "-c", SCRIPT, AUDIT_LOG_DIR, &tail.to_string()].map(str::to_owned);
     let mut logs = Vec::new();
     for machine in cluster.status.iter().flat_map(|status| &status.control_planes) {
         match async { Node::new(seed, seed.get(&machine.name).await?)?.output(&program).await }.await {
             Ok(log) => logs.push(log),
-            Err(error) => console.print_error(&format!("warning: events are missing: {error}")),
+            Err(error) => console.print_error(&format!("warning: some events are missing: {error}")),
         }
     }
     if logs.is_empty() {
-        return problem("no control plane has answered");
+        return problem("no control plane node responded");
     }
     // The API server may be writing the last line.
     let time =

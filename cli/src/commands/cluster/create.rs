@@ -38,11 +38,7 @@ pub(super) async fn create(target: &Target, args: &CreateArgs, console: &Console
     let name = blueprint.name.clone().unwrap_or_default();
     let wanted = match (args.version, &blueprint.version) {
         (None, Some(text)) => Some(text.parse().map_err(|expected: String| {
-            Error::unexpected(
-                "the version in the file",
-                text,
-                format!("{}: choose another with --version", expected.replace("expected ", "")),
-            )
+            Error::message(format!("invalid Kubernetes version \"{text}\" in the config file: {expected}; choose another version with --version"))
         })?),
         (wanted, _) => wanted,
     };
@@ -113,13 +109,13 @@ async fn check_names(
     let is_needed =
         |pool: &&NodePool| objects.iter().skip(1).any(|object| object["metadata"]["name"] == pool.name_any());
     for pool in pools.iter().filter(is_needed) {
-        let object = format!("NodePool {}", Key::of(pool).qualified());
+        let object = Key::of(pool).described();
         if pool.spec.cluster_ref.name != name {
             return Err(Error::Exists { object });
         }
         if begun.is_none() {
             let message = format!(
-                "it is left from an earlier cluster, so nothing was created: remove it with `kubectl seedbed cluster delete {name}`"
+                "it is left over from an earlier cluster, so nothing was created: remove it with `kubectl seedbed cluster delete {name}`"
             );
             return Err(Error::Unfinished { object, message });
         }
@@ -165,7 +161,7 @@ async fn check_mounts(seed: &SeedCluster, blueprint: &Blueprint) -> Result<(), E
     if seed.instance.is_none()
         || blueprint.spec["hostRef"]["name"].as_str().is_some_and(|name| name != LOCAL_HOST)
     {
-        return Err(refused("the machines do not run on this computer, so they cannot mount its directories: for one of their host, set machine.mounts in YAML".to_owned()));
+        return Err(refused("the nodes do not run on this computer, so they cannot mount its directories. To mount a directory from their host, set machine.mounts in the manifest".to_owned()));
     }
     let host =
         kube::Api::all(seed.client.clone()).get(LOCAL_HOST).await.map_err(seed.failed("read the host"))?;
@@ -183,18 +179,14 @@ async fn dry_run(
         let seed = SeedCluster::select(target).await?;
         Ok::<_, Error>((versions::available(&seed).await?, seed))
     };
-    let connected = connected
-        .await
-        .inspect_err(|error| console.print_error(&format!("warning: the objects are not checked: {error}")));
+    let connected = connected.await.inspect_err(|error| {
+        console.print_error(&format!("warning: the objects were not validated: {error}"));
+    });
     let (available, seed) = connected.map_or((Vec::new(), None), |(available, seed)| (available, Some(seed)));
     let bundled = Vec::from_iter(Version::parse(bundled::default_version()));
     let version = choose(wanted, &available).or_else(|| wanted?.exact()).or_else(|| choose(wanted, &bundled));
     let version = version.ok_or_else(|| {
-        Error::unexpected(
-            "--version",
-            "a minor version that the seed lacks",
-            "a patch version, because a dry run gets no release",
-        )
+        Error::message("the seed cluster does not have this minor version, and a dry run does not download it: specify a full version with --version, such as 1.35.4")
     })?;
     warn_if_untested(version, console);
     let objects = objects_of(version);

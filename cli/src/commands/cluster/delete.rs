@@ -26,12 +26,15 @@ pub(super) async fn delete(seed: &SeedCluster, args: &DeleteArgs, console: &Cons
     let (seed, timeout) = (&seed.in_own_namespace(), args.clusters.wait.timeout());
     let mut all = find(seed, args).await?;
     if all.is_empty() {
-        console.print_step("unchanged", &format!("no such cluster is in the namespace {}", seed.namespace()));
+        console.print_step(
+            "unchanged",
+            &format!("no matching clusters found in namespace \"{}\"", seed.namespace()),
+        );
         return contexts::update(seed, console).await;
     }
     if let Some(parts) = all.iter().find(|parts| parts.is_retained() && timeout.is_none()) {
         return Err(parts.unfinished(
-            "not deleted: its machines stay only if its pools are deleted after it, so leave out --timeout 0",
+            "not deleted: to retain its machines, this command must wait and delete the node pools after the cluster. Run it without --timeout 0",
         ));
     }
     for parts in all.iter().filter(|_| !args.yes) {
@@ -141,7 +144,7 @@ impl Parts {
                 .then(|| format!("{} does not exist. Delete {}?", self.key.qualified(), self.names()));
         };
         let data = match cluster.spec.deletion_policy {
-            DeletionPolicy::Delete => "Its volumes are lost".to_owned(),
+            DeletionPolicy::Delete => "The data in its volumes will be lost".to_owned(),
             DeletionPolicy::Retain => "Its machines keep running".to_owned(),
             DeletionPolicy::Snapshot => {
                 format!(

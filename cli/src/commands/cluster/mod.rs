@@ -57,7 +57,9 @@ async fn list(seed: &SeedCluster, args: ListArgs, console: &Console) -> Result<(
     }
     match rows::<DevCluster>(seed, if args.view.is_some() { Columns::Wide } else { Columns::Usual }).await? {
         Some(rows) => console.print(&table(rows.into_iter().skip(args.no_headers.into()))),
-        None => console.print_error("No clusters. Create one with `kubectl seedbed cluster create NAME`."),
+        None => {
+            console.print_error("No clusters found. Create one with `kubectl seedbed cluster create NAME`.");
+        }
     }
     Ok(())
 }
@@ -66,7 +68,7 @@ async fn kubeconfig(seed: &SeedCluster, name: &str, console: &Console) -> Result
     let cluster: DevCluster = seed.get(name).await?;
     let text = seed.kubeconfig(&cluster).await?.ok_or_else(|| Error::Unfinished {
         object: Key::of(&cluster).for_kubectl(),
-        message: format!("it has no kubeconfig yet; `kubectl seedbed cluster describe {name}` says why"),
+        message: format!("it has no kubeconfig yet; `kubectl seedbed cluster describe {name}` shows why"),
     })?;
     console.print(text.trim_end());
     Ok(())

@@ -37,14 +37,13 @@ pub(super) async fn set_power(
         clusters.push(seed.get::<DevCluster>(name).await?);
     }
     if let Some(paused) = clusters.iter().find(|cluster| cluster.spec.paused) {
-        return Err(Error::unexpected(
-            format!("DevCluster {}", Key::of(paused).qualified()),
-            "spec.paused, and changed nothing",
-            "a cluster that is not paused",
-        ));
+        return Err(Error::message(format!(
+            "{} is paused, so nothing was changed: set spec.paused to false first",
+            Key::of(paused).described()
+        )));
     }
     if clusters.is_empty() {
-        console.print_step("unchanged", &format!("the namespace {} has no clusters", seed.namespace()));
+        console.print_step("unchanged", &format!("no clusters found in namespace \"{}\"", seed.namespace()));
     }
     let hold = interrupt::hold();
     for cluster in &mut clusters {
@@ -81,7 +80,7 @@ async fn wait(
         let requested = cluster.spec.power_state.unwrap_or(ClusterPowerState::Running);
         if requested != wanted {
             return unfinished(format!(
-                "something else has set spec.powerState to {requested:?} again, such as Argo CD or another command"
+                "another client, such as Argo CD or another command, set spec.powerState back to {requested:?}"
             ));
         }
         let (is_done, state) = progress(&cluster, wanted);
@@ -129,7 +128,7 @@ fn progress(cluster: &DevCluster, wanted: ClusterPowerState) -> (bool, String) {
     match (wanted, status.hibernation.as_ref().map(|hibernation| hibernation.stage)) {
         (ClusterPowerState::Hibernated, Some(HibernationStage::Hibernated)) => (true, String::new()),
         (ClusterPowerState::Hibernated, None) => {
-            (false, "an upgrade or a restore of the cluster has to end first".to_owned())
+            (false, "waiting for an upgrade or restore of the cluster to finish".to_owned())
         }
         (ClusterPowerState::Running, None) => {
             (true, missing.map(|ready| format!(", but not Ready. {}", text(ready))).unwrap_or_default())

@@ -28,12 +28,17 @@ pub(super) fn from_file(file: &Path, args: &CreateArgs, console: &Console) -> Re
     let text = text.map_err(Error::file("read", file))?;
     let what = if file == "-" { "standard input".to_owned() } else { file.display().to_string() };
     if text.len() > MAX_BYTES {
-        return Err(Error::unexpected(what, "more than 1 MiB", "a configuration of kind or k3d"));
+        return Err(Error::message(format!(
+            "{what} is not a kind or k3d config file: it is larger than 1 MiB"
+        )));
     }
-    let expected = "one Cluster of kind.x-k8s.io/v1alpha4, or one Simple of k3d.io/v1alpha4 or v1alpha5; Seedbed's own objects are for `kubectl apply`";
+    let expected = "a single Cluster (kind.x-k8s.io/v1alpha4) or Simple (k3d.io/v1alpha4 or v1alpha5). To create Seedbed's own objects, use `kubectl apply`";
     let counts = NodeCounts { control_planes: args.control_planes, workers: args.workers };
-    let (blueprint, mut findings) = translate(&text, &Computer::of(file), counts)
-        .map_err(|found| Error::unexpected(&what, found, expected))?;
+    let (blueprint, mut findings) = translate(&text, &Computer::of(file), counts).map_err(|found| {
+        Error::message(format!(
+            "{what} is not a valid kind or k3d config file: found {found}, expected {expected}"
+        ))
+    })?;
     findings.sort_by_key(|finding| finding.is_lost);
     for finding in &findings {
         let level = if finding.is_lost { "unsupported" } else { "note" };
@@ -43,7 +48,7 @@ pub(super) fn from_file(file: &Path, args: &CreateArgs, console: &Console) -> Re
         lost if lost > 0 && !args.ignore_unsupported => Err(Error::Unfinished {
             object: what,
             message: format!(
-                "the cluster would lack {lost} of its settings, so nothing was created: change the file, or add --ignore-unsupported"
+                "Seedbed does not support {lost} of its settings, so nothing was created: change the file, or add --ignore-unsupported"
             ),
         }),
         _ => Ok(blueprint),
@@ -71,7 +76,7 @@ pub(super) fn with_flags(
     for path in args.mounts.iter().filter_map(|mount| mount["nodePath"].as_str()) {
         if is_of_k3s(Path::new(path)) {
             console.print_error(&format!(
-                "note: --mount\n  nodes do not run k3s, so they neither read its manifests and settings from {path} nor keep their state there; --config translates a file of k3d with this volume"
+                "note: --mount\n  nodes do not run k3s, so they do not read manifests or settings from {path}, and do not store their state there. To translate the contents, put this volume in a k3d config file and use --config"
             ));
         }
     }
@@ -96,10 +101,8 @@ fn apply_flags(mut blueprint: Blueprint, args: &CreateArgs) -> Result<Blueprint,
         (Some(count), []) => blueprint.pools.push(json!({"replicas": count})),
         (Some(count), [pool]) => pool["replicas"] = count.into(),
         (Some(_), _) => {
-            return Err(Error::unexpected(
-                "--workers",
-                "a file with different workers",
-                "equal ones: change the file",
+            return Err(Error::message(
+                "cannot use --workers, because the worker nodes in the config file have different settings: change the number of workers in the file",
             ));
         }
     }

@@ -39,14 +39,14 @@ pub(super) async fn contexts(
         if !remove(&seed.address, &known_files(seed, &search), console)? {
             console.print_outcome(
                 "contexts",
-                &Outcome::Unchanged("your kubeconfig has none of them".to_owned()),
+                &Outcome::Unchanged("your kubeconfig has no contexts to remove".to_owned()),
             );
         }
         return seed.instance.as_ref().map_or(Ok(()), links::unlink_all);
     }
     let instance_file = seed.instance.as_ref().map(Instance::kubeconfig);
     let file = search.users_file().or(instance_file.as_deref()).ok_or_else(|| {
-        Error::unexpected("KUBECONFIG", "no file of yours", "one: set the variable, or use --kubeconfig")
+        Error::message("cannot find a kubeconfig file for the contexts: set KUBECONFIG, or use --kubeconfig")
     })?;
     let names = refresh(seed, ContextSelection::Keep, search.users_file(), console).await?;
     let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
@@ -96,7 +96,7 @@ pub(super) async fn refresh(
     let taken = write(seed, &wanted, select.as_deref(), file, console)?;
     for name in &taken {
         let text = format!(
-            "left the context {name} alone, which belongs to another cluster; rename it and run `kubectl seedbed contexts`"
+            "did not change the context {name}, because it belongs to another cluster; rename it and run `kubectl seedbed contexts`"
         );
         console.print_step("contexts", &text);
     }
@@ -226,8 +226,8 @@ async fn children(
         match seed.access(cluster).await {
             Ok(access) => children.extend(access.map(|access| ClusterAccess { context, ..access })),
             // One damaged Secret must not take the other clusters away.
-            Err(error @ Error::Unexpected { .. }) => {
-                console.print_error(&format!("warning: no context {context}: {error}"));
+            Err(error @ Error::Message(_)) => {
+                console.print_error(&format!("warning: skipped the context {context}: {error}"));
             }
             Err(error) => return Err(error),
         }
@@ -260,7 +260,7 @@ fn write(
         .write(file, if same.is_empty() { &[] } else { &others })?;
     if was_exposed {
         console.print_error(&format!(
-            "warning: other users could read {}, which has the keys of your clusters; now only you can. Keep it out of Git",
+            "warning: other users could read {}, which contains the keys of your clusters; now only you can. Keep it out of Git",
             file.display()
         ));
     }

@@ -14,15 +14,21 @@ const LINKS: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(198, 18, 0, 0), 22);
 /// `own` is the range of the instance, if it exists.
 pub(super) fn addresses(routes: Option<&[Route]>, own: Option<Ipv4Net>) -> Vec<(Level, String)> {
     let Some(routes) = routes else {
-        return vec![(Level::Note, "cannot list the routes with the program `ip`".to_owned())];
+        return vec![(Level::Note, "cannot list the routes with the `ip` command".to_owned())];
     };
     let links = in_the_way(routes, LINKS).map(|route| {
-        format!("{}, and instances use {LINKS}. Exclude that range in its program", describe(route))
+        format!(
+            "{}, and instances use {LINKS}. Exclude that range in the software that added the route",
+            describe(route)
+        )
     });
     let warnings = nodes(routes, own).into_iter().chain(links).chain(defaults_of_clusters(routes));
     let mut findings: Vec<_> = warnings.map(|text| (Level::Warning, text)).collect();
     if findings.is_empty() {
-        findings.push((Level::Ok, "no route of this machine is in the way".to_owned()));
+        findings.push((
+            Level::Ok,
+            "no route on this computer conflicts with Seedbed's address ranges".to_owned(),
+        ));
     }
     findings
 }
@@ -34,7 +40,7 @@ fn in_the_way(routes: &[Route], range: Ipv4Net) -> Option<&Route> {
 }
 
 fn describe(route: &Route) -> String {
-    let owner = route.interface.as_deref().unwrap_or("this machine");
+    let owner = route.interface.as_deref().unwrap_or("this computer");
     match route.table.as_deref() {
         None => format!("{owner} has a route to {}", route.to),
         Some("local") => format!("{owner} has the address {}", route.to.addr()),
@@ -54,10 +60,10 @@ fn nodes(routes: &[Route], own: Option<Ipv4Net>) -> Option<String> {
     };
     let effect = if route.yields_to(&range) {
         format!(
-            "While the instance runs, this machine reaches the clusters instead of that network's part {range}"
+            "While the instance runs, traffic from this computer to {range} goes to the clusters instead of that network"
         )
     } else {
-        "This machine may not reach the clusters".to_owned()
+        "This computer may not be able to reach the clusters".to_owned()
     };
     let remedy = if best.is_some_and(|best| in_the_way(routes, best).is_none()) {
         "After `down`, `up` chooses another range".to_owned()
@@ -68,7 +74,7 @@ fn nodes(routes: &[Route], own: Option<Ipv4Net>) -> Option<String> {
     } else {
         "No range is free".to_owned()
     };
-    let has = if own.is_some() { "has" } else { "gets" };
+    let has = if own.is_some() { "uses" } else { "will use" };
     Some(format!("the instance {has} {range}, and {}. {effect}. {remedy}", describe(route)))
 }
 
@@ -103,13 +109,13 @@ mod tests {
             ("0.0.0.0/1", "main", has_instance, &[][..]),
             ("10.65.0.0/16", "52", has_instance, &[]),
             ("10.64.0.0/16", "52", None, &["10.64.0.0/16 in table 52, so `up` chooses a free range"]),
-            ("10.64.0.0/16", "52", has_instance, &["may not reach the clusters. After `down`"]),
-            ("10.64.3.0/24", "main", has_instance, &["may not reach the clusters. After `down`"]),
+            ("10.64.0.0/16", "52", has_instance, &["may not be able to reach the clusters. After `down`"]),
+            ("10.64.3.0/24", "main", has_instance, &["may not be able to reach the clusters. After `down`"]),
             ("10.64.0.7", "local", has_instance, &["tun0 has the address 10.64.0.7"]),
             ("10.244.0.0/16", "main", None, &["spec.network.podCIDR, such as 10.128.0.0/16"]),
             ("10.128.0.0/9", "52", None, &["spec.network.podCIDR, such as 172.20.0.0/16"]),
             ("10.96.0.10", "52", has_instance, &["spec.network.serviceCIDR"]),
-            ("10.0.0.0/8", "main", None, &["reaches the clusters instead", "172.20.0.0/16", "172.21.0.0/16"]),
+            ("10.0.0.0/8", "main", None, &["goes to the clusters instead", "172.20.0.0/16", "172.21.0.0/16"]),
             ("10.0.0.0/8", "52", has_instance, &["ip rule add to 10.64.0.0/16", "podCIDR", "serviceCIDR"]),
             ("198.18.0.0/15", "2022", None, &["Exclude"]),
         ] {

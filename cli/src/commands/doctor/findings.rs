@@ -44,18 +44,23 @@ pub(super) fn all(facts: &Facts) -> Vec<Finding> {
 fn kvm(facts: &Facts) -> (Level, String) {
     let problem = match facts.kvm {
         Kvm::Present => {
-            return (Level::Ok, "/dev/kvm exists; `up` boots a guest to see whether it works".to_owned());
+            return (
+                Level::Ok,
+                "/dev/kvm exists; `up` boots a test virtual machine to check that it works".to_owned(),
+            );
         }
         Kvm::NoDevice => {
-            "there is no /dev/kvm. For virtual machines, run\nsudo modprobe kvm_intel || sudo modprobe kvm_amd"
+            "/dev/kvm does not exist. To use virtual machines, run\nsudo modprobe kvm_intel || sudo modprobe kvm_amd"
         }
         Kvm::Unsupported => {
-            "the processor offers no virtualization. For virtual machines, enable VT-x or AMD-V in the firmware, or nested virtualization in the hypervisor"
+            "the CPU does not support virtualization. To use virtual machines, enable VT-x or AMD-V in the firmware, or nested virtualization in the hypervisor"
         }
     };
     match facts.machines {
         Some(MachineType::Kvm) => (Level::Error, problem.to_owned()),
-        _ => (Level::Note, format!("nodes are containers or emulated, because {problem}")),
+        _ => {
+            (Level::Note, format!("nodes will be containers or emulated virtual machines, because {problem}"))
+        }
     }
 }
 
@@ -65,7 +70,7 @@ fn memory(facts: &Facts) -> (Level, String) {
         Some(found) if found < MIN_MEMORY_GIB => (
             Level::Warning,
             format!(
-                "{found} GiB, and the sample cluster needs {MIN_MEMORY_GIB}. Use `up --no-sample`, and create a cluster of one machine"
+                "{found} GiB, but the sample cluster needs {MIN_MEMORY_GIB} GiB. Use `up --no-sample`, and create a single-node cluster"
             ),
         ),
         Some(found) => (Level::Ok, format!("{found} GiB")),
@@ -86,25 +91,26 @@ fn disk(facts: &Facts) -> (Level, String) {
         return (Level::Ok, found);
     }
     let remedy = "Free some space, or set SEEDBED_STATE and SEEDBED_CACHE to directories on another disk";
-    (Level::Warning, format!("{found}, and {user} needs {needed}. {remedy}"))
+    (Level::Warning, format!("{found}, but {user} needs {needed} GiB. {remedy}"))
 }
 
 fn firewall(facts: &Facts) -> (Level, String) {
     let (runs, all) = (|name| facts.firewalls.contains(&name), facts.firewalls.join(" and "));
     if facts.firewalls.is_empty() {
-        return (Level::Ok, "neither firewalld, ufw nor Docker runs".to_owned());
+        return (Level::Ok, "firewalld, ufw and Docker are not running".to_owned());
     }
     let to_computer = access_to_computer(facts);
     if facts.mode != LibvirtMode::System {
-        let harmless = || format!("the rules of {all} do not reach the instance's network namespace");
+        let harmless = || format!("the rules of {all} do not affect the instance's network namespace");
         return to_computer.map_or_else(|| (Level::Ok, harmless()), |text| (Level::Note, text));
     }
     let mut remedies = Vec::new();
     if runs("ufw") {
-        remedies.push("ufw keeps nodes from the registry. Run\nsudo ufw allow to 198.18.1.0/24");
+        remedies
+            .push("ufw blocks connections from nodes to the registry. Run\nsudo ufw allow to 198.18.1.0/24");
     }
     if runs("ufw") || runs("Docker") {
-        remedies.push("libvirt's nftables rules lose against those of ufw and Docker. Set this in /etc/libvirt/network.conf:\nfirewall_backend = \"iptables\"");
+        remedies.push("the rules of ufw and Docker override libvirt's nftables rules. Set this in /etc/libvirt/network.conf:\nfirewall_backend = \"iptables\"");
     }
     let level = if remedies.is_empty() { Level::Note } else { Level::Warning };
     remedies.extend(to_computer.as_deref());
@@ -127,7 +133,7 @@ fn access_to_computer(facts: &Facts) -> Option<String> {
             _ => return None,
         };
         Some(format!(
-            "{name} keeps pods from programs on this computer (host.seedbed.internal). If they need one, run\nsudo {command}"
+            "{name} blocks connections from pods to this computer (host.seedbed.internal). To allow them, run\nsudo {command}"
         ))
     });
     remedies.reduce(|all, one| format!("{all}\n{one}"))
@@ -163,13 +169,16 @@ fn resolver(facts: &Facts) -> (Level, String) {
         let remedy = "Make it writable, or choose another file with `up --hosts-file`";
         return (
             Level::Warning,
-            format!("{} is {how}, so it does not get the names of clusters. {remedy}", file.display()),
+            format!(
+                "{} is {how}, so Seedbed cannot add the DNS names of clusters to it. {remedy}",
+                file.display()
+            ),
         );
     }
     if facts.uses_resolved {
-        return (Level::Ok, "systemd-resolved finds all names of clusters".to_owned());
+        return (Level::Ok, "systemd-resolved resolves all DNS names of clusters".to_owned());
     }
-    let text = "the names of nodes, Ingresses and HTTPRoutes go to /etc/hosts. For wildcards too, use systemd-resolved";
+    let text = "the DNS names of nodes, Ingresses and HTTPRoutes are written to /etc/hosts. To resolve wildcard names too, use systemd-resolved";
     (Level::Note, text.to_owned())
 }
 

@@ -54,7 +54,7 @@ fn needs(facts: &Facts) -> Needs {
 
 fn programs(facts: &Facts) -> Finding {
     let (level, text) = match seedbed_packages::check(&needs(facts)) {
-        Ok(Programs::Complete) => (Level::Ok, "everything is there".to_owned()),
+        Ok(Programs::Complete) => (Level::Ok, "everything is installed".to_owned()),
         // `up` installs them.
         Ok(Programs::Installable(text)) => (Level::Note, text),
         Err(error) => (Level::Error, error.to_string()),

@@ -68,16 +68,12 @@ fn selected(seed: &SeedCluster, only: &ImageClusters, known: Option<&[Key]>) -> 
         let key = Key::new::<DevCluster>(namespace, name);
         let Some(known) = known.filter(|known| !known.contains(&key)) else { return Ok(key) };
         let all = Vec::from_iter(known.iter().map(Key::qualified).collect::<BTreeSet<_>>());
-        let expected = if all.is_empty() {
-            "one, but this machine has none".to_owned()
+        let others = if all.is_empty() {
+            "this computer runs no clusters".to_owned()
         } else {
-            format!("one of {}", all.join(", "))
+            format!("the clusters on this computer are {}", all.join(", "))
         };
-        Err(Error::unexpected(
-            "--cluster",
-            format!("no cluster {} on this machine", key.qualified()),
-            expected,
-        ))
+        Err(Error::message(format!("DevCluster \"{name}\" not found in namespace \"{namespace}\": {others}")))
     });
     Ok(Vec::from_iter(keys.collect::<Result<BTreeSet<_>, _>>()?))
 }
@@ -126,7 +122,7 @@ impl Images<'_> {
             loaded.extend(registry.load(&image)?.into_iter().map(|full| (name_of(&full).to_owned(), full)));
             if let (None, Some(id)) = (&image.name, &image.id) {
                 let text = format!(
-                    "the image {id} has no name, so it is loaded as {name}. --tag gives it another one"
+                    "the image {id} has no name, so it is loaded as {name}. Use --tag to choose a name"
                 );
                 console.print_step("note", &text);
             }
@@ -163,7 +159,7 @@ impl Images<'_> {
             requests.iter().flat_map(|(_, names)| names).map(String::as_str).collect();
         let is_shared = |entry: &&Entry| entry.cluster.is_none() && names.contains(entry.name());
         if let Some(shared) = before.0.iter().find(is_shared).filter(|_| !only.is_empty()) {
-            let message = "it is loaded for all clusters: remove it without --cluster, and load it for those that need it";
+            let message = "it is loaded for all clusters: remove it without --cluster, then load it for the clusters that need it";
             return Err(Error::Unfinished { object: shared.name().to_owned(), message: message.to_owned() });
         }
         let is_meant = |entry: &Entry| names.contains(entry.name()) && entry.is_within(only);
@@ -189,11 +185,10 @@ impl Images<'_> {
         if missing.is_empty() || args.ignore_not_found {
             return Ok(());
         }
-        Err(Error::unexpected(
-            missing.join(", "),
-            "no such image",
-            "one that `kubectl seedbed image list` shows",
-        ))
+        Err(Error::message(format!(
+            "no such image: {}; `kubectl seedbed image list` shows the loaded images",
+            missing.join(", ")
+        )))
     }
 
     /// Returns the registry. Whoever has it also changes the list alone, so that both agree on what a name means.
@@ -215,13 +210,19 @@ fn read_all(args: &LoadArgs, clusters: usize, console: &Console) -> Result<Vec<A
     match (tag, &mut images[..]) {
         (None, _) => {}
         (tag, [image]) => image.name = tag,
-        (_, all) => return Err(Error::unexpected("--tag", names(all).join(", "), "a single image")),
+        (_, all) => {
+            return Err(Error::message(format!(
+                "--tag requires a single image, but found {}",
+                names(all).join(", ")
+            )));
+        }
     }
     let count =
         names(&images).iter().flat_map(|name| aliases(name)).collect::<BTreeSet<_>>().len() * clusters.max(1);
     if count > MAX_IMAGES {
-        let expected = format!("at most {MAX_IMAGES}, where a name counts once for each --cluster");
-        return Err(Error::unexpected("the images", format!("{count} names"), expected));
+        return Err(Error::message(format!(
+            "cannot load {count} images: the limit is {MAX_IMAGES}, and an image counts once for each --cluster"
+        )));
     }
     Ok(images)
 }
@@ -231,7 +232,7 @@ fn notes(args: &LoadArgs, list: &ImageList, loaded: &[Entry], dropped: &[Entry])
     let mut notes = BTreeSet::new();
     for name in dropped.iter().map(Entry::name) {
         notes.insert(format!(
-            "the list holds {MAX_IMAGES} images; nodes now pull {name} only when a pod needs it"
+            "at most {MAX_IMAGES} images are preloaded, so nodes now pull {name} only when a pod needs it"
         ));
     }
     for (new, other) in loaded.iter().flat_map(|new| list.0.iter().map(move |other| (new, other))) {
@@ -248,7 +249,7 @@ fn notes(args: &LoadArgs, list: &ImageList, loaded: &[Entry], dropped: &[Entry])
     }
     for source in args.sources.iter().filter(|source| !source.exists()).filter_map(|source| source.to_str()) {
         if source.split_once('@').is_some_and(|(_, digest)| loaded.iter().all(|new| new.digest() != digest)) {
-            notes.insert(format!("{source} was saved with another digest: pods find it by the name below"));
+            notes.insert(format!("{source} was saved with another digest: use the name below in your pods"));
         }
     }
     notes
@@ -278,8 +279,9 @@ async fn change_list<T>(
             Err(error) => return Err(seed.failed("change the images of the HypervisorHost")(error)),
             Ok(stored) if ImageList::of(&stored.spec).fields() == fields => return Ok((list, result)),
             Ok(_) => {
-                let expected = "this release: run `kubectl seedbed up`, which keeps the clusters";
-                return Err(Error::unexpected("the instance", "an earlier release of Seedbed", expected));
+                return Err(Error::message(
+                    "the instance runs an earlier Seedbed version: run `kubectl seedbed up` to update it, which keeps your clusters",
+                ));
             }
         }
     }

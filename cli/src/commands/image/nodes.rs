@@ -22,15 +22,14 @@ pub(super) async fn wait(
     undone: impl Fn(&ImageList) -> Option<String>,
 ) -> Result<String, Error> {
     if timeout.is_none() {
-        return Ok("the registry; the nodes follow".to_owned());
+        return Ok("the registry; the nodes are updated in the background".to_owned());
     }
     let deadline = timeout.deadline();
     let (mut reported, mut earlier) = (None, None);
     loop {
         let host = host(seed).await?.spec;
         if let Some(object) = undone(&ImageList::of(&host)) {
-            let message =
-                "another command has loaded or removed this name meanwhile: see `kubectl seedbed image list`";
+            let message = "another command loaded or removed this image in the meantime: see `kubectl seedbed image list`";
             return Err(Error::Unfinished { object, message: message.to_owned() });
         }
         let (clusters, machines) = (seed.list::<DevCluster>().await?, seed.list::<DevMachine>().await?);
@@ -46,8 +45,8 @@ pub(super) async fn wait(
         let Some(first) = waiting.first().map(|(machine, _)| machine.name_any()) else {
             let others = match later.len() {
                 0 => String::new(),
-                1 => "; 1 more follows when it runs".to_owned(),
-                count => format!("; {count} more follow when they run"),
+                1 => "; 1 more will be updated when it is running".to_owned(),
+                count => format!("; {count} more will be updated when they are running"),
             };
             return Ok(format!(
                 "{} {}{others}",
@@ -63,7 +62,8 @@ pub(super) async fn wait(
             let is_final = !earlier.contains(update) || Instant::now() > deadline;
             Some((machine.name_any(), update.message.clone().filter(|_| is_final)?))
         });
-        let overdue = (Instant::now() > deadline).then(|| (first.clone(), format!("no end after {timeout}")));
+        let overdue =
+            (Instant::now() > deadline).then(|| (first.clone(), format!("timed out after {timeout}")));
         if let Some((node, message)) = failed.or(overdue) {
             return Err(Error::Images { node, message });
         }

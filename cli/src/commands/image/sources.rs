@@ -17,9 +17,9 @@ pub(super) const TOOLS: [&str; 2] = ["docker", "podman"];
 pub(super) fn images(argument: &Path, tools: &[&str]) -> Result<Vec<ArchivedImage>, Error> {
     if argument == Path::new("-") {
         if io::stdin().is_terminal() {
-            let expected =
-                "an archive. Or name an image or a file, as in `kubectl seedbed image load web:dev`";
-            return Err(Error::unexpected("standard input", "a terminal", expected));
+            return Err(Error::message(
+                "no image specified: name an image or a file, as in `kubectl seedbed image load web:dev`, or pipe an archive to standard input",
+            ));
         }
         return Ok(ImageArchive::read("standard input", io::stdin().lock())?.images()?);
     }
@@ -74,11 +74,11 @@ fn find_tool<'a>(image: &str, tools: &[&'a str]) -> Result<&'a str, Error> {
             Err(error) => answers.push(format!("{tool}: {error}")),
         }
     }
-    Err(Error::Unexpected {
-        what: image.to_owned(),
-        found: format!("neither an archive nor an image ({})", answers.join("; ")),
-        expected: format!("a file, an OCI layout, or the name of an image that {} has", tools.join(" or ")),
-    })
+    Err(Error::message(format!(
+        "{image} is neither an archive nor an image ({}): specify a file, an OCI layout, or the name of an image in {}",
+        answers.join("; "),
+        tools.join(" or ")
+    )))
 }
 
 #[cfg(test)]

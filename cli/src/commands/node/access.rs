@@ -57,12 +57,12 @@ impl<'a> Node<'a> {
         let status = machine.status.clone().unwrap_or_default();
         let node = Self { seed, machine };
         if status.type_.as_deref() == Some("simulated") {
-            return Err(node.problem("it is simulated, and runs no programs"));
+            return Err(node.problem("it is simulated, so it cannot run commands"));
         }
         if status.power_state != Some(PowerState::Running) {
             let cluster = &node.machine.spec.cluster_ref.name;
             return Err(node.problem(&format!(
-                "it does not run; `kubectl seedbed cluster describe {cluster}` says why"
+                "it is not running; `kubectl seedbed cluster describe {cluster}` shows why"
             )));
         }
         Ok(node)
@@ -160,10 +160,10 @@ impl<'a> Node<'a> {
         if !self.has_kubelet() {
             let name = self.machine.name_any();
             return Err(self.problem(&match self.instance() {
-                Some(_) if self.is_container() => "it is not Ready, so this needs root".to_owned(),
+                Some(_) if self.is_container() => "it is not Ready, so you must run this command as root".to_owned(),
                 Some(_) => format!("it is not Ready: run `kubectl seedbed node console {name}`"),
                 None => {
-                    "it is not Ready, so it runs no pod for this: log in with a key of spec.ssh".to_owned()
+                    "it is not Ready, so it cannot run the pod that this command needs: log in over SSH with a key from spec.ssh".to_owned()
                 }
             }));
         }
@@ -211,7 +211,9 @@ impl<'a> Node<'a> {
                 .next()
                 .and_then(|word| word.parse::<u32>().ok());
             first.ok_or_else(|| {
-                self.problem(format!("it has no process {}", String::from_utf8_lossy(&errors)).trim())
+                self.problem(
+                    format!("cannot find its init process {}", String::from_utf8_lossy(&errors)).trim(),
+                )
             })
         };
         let domain = number(&mut self.virsh(instance, "domid")?)?;
@@ -245,7 +247,7 @@ impl<'a> Node<'a> {
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
-        Err(self.problem("the command still runs after two minutes"))
+        Err(self.problem("the command timed out after two minutes"))
     }
 }
 

@@ -43,11 +43,10 @@ pub(super) async fn run<T>(
         clusters.get(&machine.spec.cluster_ref.name).await.map_err(seed.failed("read the cluster"))?;
     let (child, text) =
         seed.child(&cluster).await?.zip(seed.kubeconfig(&cluster).await?).ok_or_else(|| {
-            Error::unexpected(
-                format!("DevCluster {}", cluster.name_any()),
-                "no kubeconfig",
-                "one, which the operator writes",
-            )
+            Error::message(format!(
+                "DevCluster \"{}\" has no kubeconfig yet: wait until the operator has created it",
+                cluster.name_any()
+            ))
         })?;
     let mut kubeconfig =
         NamedTempFile::new().map_err(Error::file("create a file in", std::env::temp_dir()))?;

@@ -79,9 +79,7 @@ async fn wait(
                 return Ok(());
             }
             if [Reason::Paused, Reason::Hibernated].iter().any(|later| later.as_str() == reason) {
-                return unfinished(format!(
-                    "the change is requested, but takes effect only later: {message}"
-                ));
+                return unfinished(format!("the change was requested, but takes effect later: {message}"));
             }
             // A restart changes no spec, so the condition can be from before it.
             if state.is(condition::STALLED) && !matches!(change, Change::Restart(_)) {

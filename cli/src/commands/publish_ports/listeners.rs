@@ -80,11 +80,11 @@ impl Listeners {
         let mut others = self.0.values().map(|listener| &listener.claim);
         if let Some(other) = others.find(|other| other.covers(claim.address) || claim.covers(other.address)) {
             let cluster = other.cluster.qualified();
-            return Err(format!("cluster {cluster} has {}: choose another hostPort", other.address));
+            return Err(format!("cluster {cluster} already uses {}: choose another hostPort", other.address));
         }
         let socket = claim.bind().map_err(|error| match error.kind() {
             io::ErrorKind::AddrInUse => {
-                "another program has it: stop that, or choose another hostPort".to_owned()
+                "another process is using the port: stop that process, or choose another hostPort".to_owned()
             }
             _ => format!("{error}: choose another address or hostPort"),
         })?;
@@ -160,9 +160,9 @@ mod tests {
         assert_eq!(fetch(address).await, "hello");
         let everywhere = SocketAddr::from(([0; 4], address.port()));
         for (address, expected) in [
-            (address, "cluster default/a has 127.0.0.1"),
-            (everywhere, "cluster default/a has 127.0.0.1"),
-            (server("").await, "another program"),
+            (address, "cluster default/a already uses 127.0.0.1"),
+            (everywhere, "cluster default/a already uses 127.0.0.1"),
+            (server("").await, "another process"),
         ] {
             let problem = listeners.publish(&claim("b", address, &[]), Vec::new()).unwrap_err();
             assert!(problem.contains(expected), "{problem}");

@@ -78,13 +78,15 @@ impl Report {
                 return Some(format!("{address} is not published: {problem}"));
             }
             let owner = match (self.targets.get(&request(port)), &port.service) {
-                (Some(Target::Unusable(why)), _) => return Some(format!("{address} leads nowhere: {why}")),
+                (Some(Target::Unusable(why)), _) => {
+                    return Some(format!("{address} is not forwarded: {why}"));
+                }
                 (Some(Target::Service { name, .. }), _) => format!(" of Service {name}"),
                 (Some(Target::Nodes | Target::Pods), _) => " of the nodes".to_owned(),
                 (None, Some(service)) => format!(" of Service {}", service.qualified()),
                 (None, None) => String::new(),
             };
-            Some(format!("{address} leads to port {}{owner}{condition}", port.port))
+            Some(format!("{address} forwards to port {}{owner}{condition}", port.port))
         });
         lines.collect()
     }
@@ -122,15 +124,14 @@ pub(super) async fn publish_ports(instance: &Instance, console: &Console) -> Res
 pub(super) async fn forward(seed: &SeedCluster, name: &str, console: &Console) -> Result<(), Error> {
     let (cluster, seed) = (seed.get::<DevCluster>(name).await?, seed.in_own_namespace());
     if seed.instance.is_some() {
-        console.print_step("unchanged", "an instance publishes the ports of its clusters by itself");
+        console.print_step("unchanged", "an instance publishes the ports of its clusters automatically");
         return Ok(());
     }
     if cluster.spec.ports.is_empty() {
-        return Err(Error::unexpected(
-            Key::of(&cluster).for_kubectl(),
-            "no spec.ports",
-            "the ports to publish",
-        ));
+        return Err(Error::message(format!(
+            "{} has no ports to forward: add them to spec.ports",
+            Key::of(&cluster).for_kubectl()
+        )));
     }
     let (mut ports, mut shown) = (Ports::default(), Vec::new());
     loop {
@@ -265,10 +266,10 @@ mod tests {
         assert_eq!(
             describe(&serde_json::from_value(cluster).unwrap(), true),
             [
-                "127.0.0.1:1 leads to port 80 of Service traefik/traefik",
-                "127.0.0.2:1 leads to port 81 of the nodes",
-                "127.0.0.1:2 leads nowhere: Service default/web does not exist",
-                "127.0.0.1:3 leads to port 82",
+                "127.0.0.1:1 forwards to port 80 of Service traefik/traefik",
+                "127.0.0.2:1 forwards to port 81 of the nodes",
+                "127.0.0.1:2 is not forwarded: Service default/web does not exist",
+                "127.0.0.1:3 forwards to port 82",
             ]
         );
     }

@@ -95,7 +95,7 @@ pub(super) fn verify(file: impl Read) -> io::Result<(SecretData, Vec<String>)> {
         .ok_or_else(|| io::Error::other(format!("{CHECKSUMS}, the last file of a snapshot, is missing")))?;
     let expected = String::from_utf8_lossy(&expected);
     match found.iter().find(|(line, _)| !expected.contains(line)) {
-        Some((_, name)) => Err(io::Error::other(format!("{name} does not have its checksum"))),
+        Some((_, name)) => Err(io::Error::other(format!("{name} does not match its checksum"))),
         None if found.len() != expected.lines().count() => {
             Err(io::Error::other(format!("a file that {CHECKSUMS} lists is missing")))
         }
@@ -137,7 +137,7 @@ mod tests {
         changed[2000] = 8;
         assert_eq!(
             verify(changed.as_slice()).unwrap_err().to_string(),
-            "disks/0.0.qcow2 does not have its checksum"
+            "disks/0.0.qcow2 does not match its checksum"
         );
         for length in [0, 100, 1024, 2000, 3584, 4100] {
             assert!(verify(&archive()[..length]).is_err(), "{length}");

@@ -119,7 +119,7 @@ impl Cloning<'_> {
         interrupt::explain(
             console,
             format!(
-                "there is no clone yet. The snapshot {name} is deleted in an hour, or when you run the command again"
+                "the clone was not created yet. The snapshot {name} is deleted in an hour, or when you run the command again"
             ),
         );
         let created = async {
@@ -154,12 +154,10 @@ impl Cloning<'_> {
         if let Some(taken) =
             existing.iter().find(|found| pools.iter().any(|pool| pool.name_any() == found.name_any()))
         {
-            let found = format!("NodePool {}, which the clone needs", taken.name_any());
-            return Err(Error::unexpected(
-                "the name of the clone",
-                found,
-                "another name, or that you delete this pool",
-            ));
+            return Err(Error::message(format!(
+                "the clone needs NodePool \"{}\", which already exists: choose another name for the clone, or delete that node pool",
+                taken.name_any()
+            )));
         }
         self.request.mark(&mut cluster);
         let hold = interrupt::hold();
@@ -219,14 +217,14 @@ async fn check_mounts(
 ) -> Result<(), Error> {
     let refused = |message| Err(Error::Unfinished { object: "nothing was created".to_owned(), message });
     if seed.instance.is_none() || host_name != LOCAL_HOST {
-        let message = "the machines do not run on this computer, so --mount cannot give them its directories";
+        let message = "the nodes do not run on this computer, so --mount cannot mount its directories";
         return if has_own { refused(message.to_owned()) } else { Ok(()) };
     }
     if let Some(Mount { host_path, node_path, .. }) =
         mounts.iter().find(|mount| !Path::new(&mount.host_path).is_dir())
     {
         return refused(format!(
-            "the source mounts {host_path}, which this computer does not have: use --mount DIRECTORY:{node_path} or --no-mounts"
+            "the source mounts {host_path}, which does not exist on this computer: use --mount DIRECTORY:{node_path} or --no-mounts"
         ));
     }
     if mounts.is_empty() {

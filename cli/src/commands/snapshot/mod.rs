@@ -77,7 +77,7 @@ async fn list(seed: &SeedCluster, args: ListArgs, console: &Console) -> Result<(
         return console.print_objects(format, &snapshots);
     }
     if snapshots.is_empty() {
-        console.print_error("No snapshots. Take one with `kubectl seedbed snapshot create CLUSTER`.");
+        console.print_error("No snapshots found. Take one with `kubectl seedbed snapshot create CLUSTER`.");
         return Ok(());
     }
     snapshots.sort_by_key(|snapshot| (snapshot.namespace(), snapshot.creation_timestamp()));

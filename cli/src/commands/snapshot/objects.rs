@@ -21,7 +21,7 @@ use crate::{
     console::Console,
     error::Error,
     interrupt,
-    objects::{HasState, Key, Object, State},
+    objects::{HasState, Key, Object, State, described},
     seed_cluster::SeedCluster,
     waiting::until_deleted,
 };
@@ -29,7 +29,7 @@ use crate::{
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) async fn create<K: Object>(seed: &SeedCluster, object: &K) -> Result<K, Error> {
-    let name = format!("{} {}/{}", K::kind(&()), seed.namespace(), object.name_any());
+    let name = described(&K::kind(&()), seed.namespace(), &object.name_any());
     match seed.api().create(&PostParams::default(), object).await {
         Err(kube::Error::Api(status)) if status.code == 409 => Err(Error::Exists { object: name }),
         result => result.map_err(seed.failed(format!("create {name}"))),
@@ -174,11 +174,7 @@ pub(super) fn parse(what: &str, data: &BTreeMap<String, Vec<u8>>) -> Result<Cont
     let parsed =
         format::SNAPSHOT.parse_json(what, &text).map_err(|error| Error::api("read the snapshot", &error))?;
     parsed.map_err(|error| {
-        Error::unexpected(
-            what,
-            format!("an unreadable {CONTENTS_KEY} ({error})"),
-            "the description of a snapshot",
-        )
+        Error::message(format!("{what} does not describe a snapshot: cannot read {CONTENTS_KEY}: {error}"))
     })
 }
 

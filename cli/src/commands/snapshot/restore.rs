@@ -73,7 +73,7 @@ pub(super) async fn restore(
         return Ok(());
     }
     if result.is_ok() {
-        console.print_step("restored", &format!("{cluster} has the machines of {name}"));
+        console.print_step("restored", &format!("{cluster} to snapshot {name}"));
     }
     if let Some(undo) = &status.undo_snapshot {
         print_undo(seed, undo, console).await;
@@ -133,11 +133,14 @@ async fn prepare(
     let found = after_deletion(seed, cluster, timeout, console).await?;
     // The spec in an imported snapshot is somebody else's, with their mounts and ports.
     if found.is_none() && (cluster != contents.name || snapshot.spec.cluster_ref.is_none()) {
-        let expected = format!(
-            "the cluster to restore: name a clone with --cluster, or create the cluster with `kubectl seedbed cluster clone snapshot/{} {cluster}`",
+        let remedy = format!(
+            "name a clone to restore with --cluster, or create the cluster with `kubectl seedbed cluster clone snapshot/{} {cluster}`",
             snapshot.name_any()
         );
-        return Err(Error::unexpected("DevCluster", format!("no {}/{cluster}", seed.namespace()), expected));
+        return Err(Error::message(format!(
+            "DevCluster \"{cluster}\" not found in namespace \"{}\": {remedy}",
+            seed.namespace()
+        )));
     }
     let spec = found.as_ref().map_or(&contents.cluster, |found| &found.spec);
     if let Some(message) = contents.mismatch(spec, &contents.host) {
@@ -166,7 +169,7 @@ async fn print_undo(seed: &SeedCluster, name: &str, console: &Console) {
             "a machine had lost a disk or had not joined"
         };
         let text = format!(
-            "{lost}, and {name} has the disks that were left; to get their files: kubectl seedbed snapshot export {name}"
+            "{lost}, and {name} contains only the remaining disks; to recover their files, run: kubectl seedbed snapshot export {name}"
         );
         console.print_step("kept", &text);
     }
@@ -198,7 +201,10 @@ async fn create_missing_pools(
                 clone_spec::CloneOptions::default().pool(contents, name, spec, cluster)
             };
             let pool = create_or_join(seed, &pool, |found| found.spec.cluster_ref.name == cluster).await?;
-            console.print_step("created", &format!("NodePool {}, which the snapshot has", pool.name_any()));
+            console.print_step(
+                "created",
+                &format!("NodePool {}, which is part of the snapshot", pool.name_any()),
+            );
         }
     }
     Ok(())

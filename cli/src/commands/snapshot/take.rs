@@ -62,7 +62,7 @@ pub(super) async fn prepare(
         && host(seed, name).await.is_ok_and(|host| disk_copies(&host) == Some("Full"))
     {
         let text = format!(
-            "the storage pool of host {name} has no reflinks, so {cluster} pauses until its disks are copied"
+            "the storage pool of host {name} does not support reflinks (copy-on-write copies), so {cluster} is suspended while its disks are copied"
         );
         console.print_step("warning", &text);
     }

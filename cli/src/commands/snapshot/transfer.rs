@@ -35,11 +35,7 @@ const BUFFER_BYTES: usize = 1 << 20;
 
 fn instance(seed: &SeedCluster) -> Result<&Instance, Error> {
     seed.instance.as_ref().ok_or_else(|| {
-        Error::unexpected(
-            "the seed cluster",
-            "no instance",
-            "one on this machine, in whose storage pool the disks are",
-        )
+        Error::message("export and import work only with an instance on this computer, because they need access to its storage pool")
     })
 }
 
@@ -68,16 +64,17 @@ pub(super) async fn export(
     let snapshot: ClusterSnapshot = seed.get(name).await?;
     let (contents, data) = contents(seed, &snapshot).await?;
     if contents.host != LOCAL_HOST {
-        return Err(Error::unexpected(
-            format!("ClusterSnapshot {name}"),
-            format!("the host {}", contents.host),
-            format!("the instance's own host {LOCAL_HOST}"),
-        ));
+        return Err(Error::message(format!(
+            "cannot export ClusterSnapshot \"{name}\": its disks are on the host {}, not on the instance's own host {LOCAL_HOST}",
+            contents.host
+        )));
     }
     let failed = |error: io::Error| Error::file("write", &path)(error);
     let is_piped = path == Path::new("-");
     if is_piped && io::stdout().is_terminal() {
-        return Err(Error::unexpected("the standard output", "a terminal", "a file or a pipe"));
+        return Err(Error::message(
+            "cannot write a snapshot to a terminal: specify a file, or redirect standard output",
+        ));
     }
     if !is_piped && path.exists() {
         return Err(Error::Exists { object: format!("the file {}", path.display()) });
@@ -116,7 +113,7 @@ pub(super) async fn export(
         );
     }
     let warning = format!(
-        "the file contains the keys and all Secrets of {}: whoever has it is an administrator of that cluster and its clones",
+        "the file contains the keys and all Secrets of {}: anyone who has it is an administrator of that cluster and its clones",
         contents.name
     );
     console.print_step("warning", &warning);
@@ -132,11 +129,9 @@ pub(super) async fn import(
     let (instance, what) = (instance(seed)?, path.display().to_string());
     let name = name.map_or_else(|| name_of(path), |name| Ok(name.to_owned()))?;
     let damaged = |why: String| {
-        Error::unexpected(
-            &what,
-            format!("a damaged or another file ({why})"),
-            "the whole file of `kubectl seedbed snapshot export`",
-        )
+        Error::message(format!(
+            "{what} is damaged or is not a snapshot ({why}): expected a complete file from `kubectl seedbed snapshot export`"
+        ))
     };
     console.activity("reading", &what);
     let copy = plain_copy(path, &instance.dir()).map_err(Error::file("read", path))?;
@@ -154,11 +149,11 @@ pub(super) async fn import(
     let kind = |containers| if containers { "container machines" } else { "virtual machines" };
     let has_containers = host.spec.type_name() == "lxc";
     if contents.shares_kernel != has_containers {
-        let expected = format!(
-            "{}, as the instance has: import it into an instance with another --machines",
+        return Err(Error::message(format!(
+            "{what} is a snapshot of {}, but this instance runs {}: import it into an instance with the same machine type (`up --machines`)",
+            kind(contents.shares_kernel),
             kind(has_containers)
-        );
-        return Err(Error::unexpected(&what, kind(contents.shares_kernel), expected));
+        )));
     }
     let text =
         format::SNAPSHOT.to_json(&contents).map_err(|error| Error::api("describe the snapshot", &error))?;
@@ -193,7 +188,7 @@ pub(super) async fn import(
     }
     console.print_step(
         "warning",
-        "the snapshot contains keys: whoever has the file is an administrator of its clones",
+        "the snapshot contains keys: anyone who has the file is an administrator of its clones",
     );
     console
         .print_step("to run it", &format!("kubectl seedbed cluster clone snapshot/{name} {}", contents.name));
@@ -203,7 +198,9 @@ pub(super) async fn import(
 /// Returns the name of the file without its extensions.
 fn name_of(path: &Path) -> Result<String, Error> {
     if path == Path::new("-") {
-        return Err(Error::unexpected("the name of the snapshot", "none", "one after the hyphen"));
+        return Err(Error::message(
+            "a snapshot from standard input needs a name: run `kubectl seedbed snapshot import - NAME`",
+        ));
     }
     let plain = if path.extension().is_some_and(|found| found == "gz") {
         path.with_extension("")

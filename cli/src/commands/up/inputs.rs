@@ -86,7 +86,7 @@ impl Request<'_> {
             Ok((path(operator)?, path(simulator)?))
         };
         let others = |session: &Session<'_>| self.releases(session, mode, pack, &versions, kept);
-        console.activity("images", "getting Kubernetes and the guest image");
+        console.activity("images", "preparing Kubernetes and the guest image");
         // Getting a release leaves a core idle at times, so the operator is built meanwhile.
         let ((operator, simulator), inputs) =
             self.provider.get(|session| session.both(|| own_programs(session), || others(session)))?;
@@ -151,11 +151,7 @@ impl Request<'_> {
         }
         let beside = Some(self.plugin.with_file_name(name)).filter(|path| path.is_file());
         beside.or_else(|| find_on_path(name)).map(Program::Installed).ok_or_else(|| {
-            Error::unexpected(
-                name,
-                format!("no such program beside {} or on the PATH", self.plugin.display()),
-                format!("one: install Seedbed's package, or add {name} to your `cargo install`"),
-            )
+            Error::message(format!("{name} not found next to {} or on the PATH: install the Seedbed package, or add {name} to your `cargo install` command", self.plugin.display()))
         })
     }
 }

@@ -95,7 +95,7 @@ pub(super) async fn up(
     }
     print_next_steps(&local, &seed, sample.cluster.is_some(), console);
 
-    console.activity("addons", "getting their images; you can use the cluster meanwhile");
+    console.activity("addons", "preparing the add-on images; you can already use the cluster");
     let has_all_images = loader.finish(&seed, console).await?;
     match sample.cluster {
         Some(cluster) if sample.has_addons && has_all_images && !waiter.timeout.is_none() => {
@@ -114,7 +114,8 @@ fn kubeconfig_for_contexts(
 ) -> Result<Option<PathBuf>, Error> {
     let search = SearchPath::new(named);
     let Some(file) = search.users_file().filter(|_| !args.no_contexts) else { return Ok(None) };
-    let question = format!("Add the contexts of the clusters to {}, until `down`?", file.display());
+    let question =
+        format!("Add the contexts of the clusters to {}? `down` removes them again.", file.display());
     let is_wanted = args.contexts
         || named.is_some()
         || (instance.settings()?.is_none() && console.confirm(&question, true)? == Some(true));

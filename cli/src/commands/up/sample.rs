@@ -104,7 +104,7 @@ pub(super) async fn ensure_ready(
 fn manifests(version: &str, has_policies: bool) -> Result<[DynamicObject; 2], Error> {
     let objects = serde_saphyr::from_multiple::<DynamicObject>(bundled::SAMPLE).ok();
     let [mut cluster, pool] = objects.and_then(|objects| objects.try_into().ok()).ok_or_else(|| {
-        Error::unexpected(bundled::SAMPLE_PATH, "other objects", "a DevCluster and a NodePool")
+        Error::message(format!("{} must contain a DevCluster and a NodePool", bundled::SAMPLE_PATH))
     })?;
     cluster.data["spec"]["version"] = version.into();
     if has_policies {
@@ -130,9 +130,9 @@ async fn find(
 /// Says why an object does not become ready, if the user wants it so.
 fn held_by_user(object: &State) -> Option<String> {
     let ready = object.condition(condition::READY).filter(|_| !object.is(condition::READY))?;
-    CAUSED_BY_USER
-        .contains(&ready.reason.as_str())
-        .then(|| format!("{} is not ready, and stays as it is: {}", object.key.for_kubectl(), ready.message))
+    CAUSED_BY_USER.contains(&ready.reason.as_str()).then(|| {
+        format!("{} is not ready, and was left unchanged: {}", object.key.for_kubectl(), ready.message)
+    })
 }
 
 #[cfg(test)]

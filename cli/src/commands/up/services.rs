@@ -58,8 +58,9 @@ fn choose_repository(instance: &Instance, args: &UpArgs) -> Result<Option<Reposi
         (Some(argument), _) => gitops::repository_url(argument)?,
         (None, Some(recorded)) => recorded.url.clone(),
         (None, None) if args.gitops_branch.is_some() => {
-            let found = format!("that the instance {instance} follows no repository");
-            return Err(Error::unexpected("--gitops-branch", found, "one: add --gitops DIR_OR_URL"));
+            return Err(Error::message(format!(
+                "--gitops-branch needs a repository, but the instance {instance} does not follow one: add --gitops DIR_OR_URL"
+            )));
         }
         (None, None) => return Ok(None),
     };
@@ -77,7 +78,8 @@ fn choose_repository(instance: &Instance, args: &UpArgs) -> Result<Option<Reposi
 fn download_grafana(provider: &Provider, console: &Console) -> Option<PathBuf> {
     console.activity("images", "Grafana");
     let warn = |error: &Error| {
-        let remedy = "without Grafana; install it, and run `kubectl seedbed up --monitoring` again";
+        let remedy =
+            "continuing without Grafana; install it, and run `kubectl seedbed up --monitoring` again";
         console.print_step("monitoring", &format!("{error}\n{remedy}"));
     };
     provider.get(seedbed_artifacts::grafana).inspect_err(warn).ok()

@@ -52,17 +52,25 @@ fn data_that_stays_on_a_node_is_named() {
     let disabled = "options: {k3s: {extraArgs: [{arg: --disable=local-storage}]}}";
     for (outcome, is_lost, expected) in [
         (project.translate(&format!("{K3D}agents: 1\n{storage}")), false, "some nodes do not mount"),
-        (project.translate(&format!("{K3D}{storage}\n{disabled}")), false, "lacks the add-on"),
-        (of_k3d(&project, "./pv:/var/lib/rancher/k3s/storage/db"), false, "for those of claims, mount"),
+        (project.translate(&format!("{K3D}{storage}\n{disabled}")), false, "does not have the add-on"),
+        (
+            of_k3d(&project, "./pv:/var/lib/rancher/k3s/storage/db"),
+            false,
+            "of PersistentVolumeClaims there, mount",
+        ),
         (of_k3d(&project, "./pv:/var/lib/rancher/k3s"), false, "are deleted with it"),
         (of_k3d(&project, "./pv:/var/lib/rancher/k3s/server/db"), true, "etcd stays"),
         (of_k3d(&project, "./pv:/var/lib/rancher/k3s/agent/images"), true, "image load"),
         (of_k3d(&project, "pv:/var/lib/rancher/k3s/storage"), true, "write ./pv"),
         (of_k3d(&project, "$UNSET:/var/lib/rancher/k3s/storage"), true, "expected a directory"),
-        (of_k3d(&project, "./pv:/var/lib"), true, "stays on the node's disk"),
-        (of_kind(&project, "pv", "/var"), true, "stays on the node's disk"),
-        (of_kind(&project, "pv", "/var/lib/etcd"), true, "stays on the node's disk"),
-        (of_kind(&project, "pv", "/var/local-path-provisioner/db"), false, "for those of claims, mount"),
+        (of_k3d(&project, "./pv:/var/lib"), true, "stay on the node's disk"),
+        (of_kind(&project, "pv", "/var"), true, "stay on the node's disk"),
+        (of_kind(&project, "pv", "/var/lib/etcd"), true, "stay on the node's disk"),
+        (
+            of_kind(&project, "pv", "/var/local-path-provisioner/db"),
+            false,
+            "of PersistentVolumeClaims there, mount",
+        ),
     ] {
         outcome.assert_says(is_lost, expected);
     }
@@ -91,7 +99,7 @@ fn missing_directory_is_accepted_but_not_yet_created() {
     of_kind(&project, "new/data", "/data")
         .assert_says(false, "ROOT/new/data does not exist, so this command creates it");
     assert!(!project.computer.directory.join("new").exists());
-    of_kind(&project, "audit.yaml", "/audit.yaml").assert_says(true, "the name of a file");
+    of_kind(&project, "audit.yaml", "/audit.yaml").assert_says(true, "like a file name");
     of_kind(&project, "${PWD}/data", "/data").assert_says(true, "variables are not expanded");
 }
 

@@ -84,7 +84,7 @@ fn nodes_reach_a_mirror_at_a_published_port() {
     assert_eq!(outcome.blueprint.spec["hostAliases"], json!([{"hostnames": ["host.k3d.internal"]}]));
     with("127.0.0.1:10082:80").assert_says(true, "use 0.0.0.0");
     let other = with("8080:80");
-    other.assert_says(false, "only if its program listens on all addresses");
+    other.assert_says(false, "only if the process behind it listens on all addresses");
     assert_eq!(other.blueprint.spec["ports"], json!([{"hostPort": 8080, "port": 80}]));
 }
 

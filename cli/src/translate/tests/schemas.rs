@@ -117,7 +117,7 @@ fn assert_every_field_counts(header: &str, fields: &str) {
     assert!(all.findings.iter().all(|found| !found.text.contains("no such setting")), "{:#?}", all.findings);
     let is_left_out = |path: &str| {
         let mut findings =
-            all.findings.iter().filter(|found| found.is_lost || found.text.starts_with("left out"));
+            all.findings.iter().filter(|found| found.is_lost || found.text.starts_with("ignored"));
         findings.any(|found| {
             path.strip_prefix(&found.path).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
         })
