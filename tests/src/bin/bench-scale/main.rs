@@ -1,5 +1,5 @@
 //! Measures one operator with many clusters on simulated hosts. etcd, kube-apiserver, the release build of the operator
-//! and the simulator run as separate processes. The result is `scale.json`, which docs/concepts/scale.md explains.
+//! and the simulator run as separate processes. The result is `scale.json`, which docs/contributing/scale-benchmark.md explains.
 
 // An unexpected result stops the measurement.
 #![allow(
