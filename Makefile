@@ -165,6 +165,11 @@ generate: compilers ## Update the generated CRDs, reference pages and charts
 	@hack/charts
 	@SEEDBED_GENERATE=1 cargo test --quiet --locked --package seedbed-cli --bin kubectl-seedbed args::reference >/dev/null
 
+.PHONY: docs
+docs: ## Build the documentation as a site in target/docs (needs mdBook)
+	@command -v mdbook >/dev/null || { echo "mdbook is not installed: run cargo install --locked mdbook" >&2; exit 1; }
+	@mdbook build docs
+
 ##@ Measure
 
 .PHONY: bench-create

@@ -111,10 +111,8 @@ fn anchors(page: &str) -> Vec<String> {
 fn links_lead_to_files_and_headings() {
     let (mut checked, mut broken) = (0, Vec::new());
     for (file, page) in pages() {
-        let text: String = prose(&page).flat_map(|line| line.split('`').step_by(2)).collect();
-        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
-        for link in links.filter(|link| !link.contains("://")) {
-            let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+        for link in links(&page) {
+            let (path, anchor) = link.split_once('#').unwrap_or((&link, ""));
             let target = if path.is_empty() { file.clone() } else { file.with_file_name(path) };
             let has_anchor = || anchors(&fs::read_to_string(&target).unwrap()).contains(&anchor.to_owned());
             checked += 1;
@@ -140,6 +138,28 @@ fn source_files_that_pages_name_exist() {
             code.filter(|code| tops.iter().any(|top| code.starts_with(top)) && !code.contains([' ', '*']))
         {
             assert!(root.join(path).exists(), "{}: {path}", file.display());
+        }
+    }
+}
+
+fn links(page: &str) -> Vec<String> {
+    let text: String = prose(page).flat_map(|line| line.split('`').step_by(2)).collect();
+    let all = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+    all.filter(|link| !link.contains("://")).map(str::to_owned).collect()
+}
+
+/// mdBook leaves out a page that the summary does not list, and publishes nothing from outside of its directory.
+#[test]
+fn site_has_every_page_and_link_target() {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+    let listed = links(&fs::read_to_string(docs.join("SUMMARY.md")).unwrap());
+    for (file, page) in pages() {
+        let Ok(name) = file.strip_prefix(&docs) else { continue };
+        let is_listed = listed.iter().any(|link| Path::new(link) == name);
+        assert!(is_listed || name == Path::new("SUMMARY.md"), "add {} to docs/SUMMARY.md", name.display());
+        for link in links(&page) {
+            let is_inside = link.matches("../").count() < name.components().count();
+            assert!(is_inside, "{}: {link} is not part of the site", name.display());
         }
     }
 }
