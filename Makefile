@@ -104,7 +104,7 @@ test: ## Run all checks and tests that CI runs (about 25 minutes after the build
 	@hack/test
 
 .PHONY: e2e
-e2e: ## Run the end-to-end tests, which take hours (SUITES='simulation containers commands snapshots team install fresh takeover emulated')
+e2e: ## Run the end-to-end tests, which take hours (SUITES='simulation containers tutorial commands snapshots team install fresh takeover emulated')
 	@hack/e2e $(SUITES)
 
 .PHONY: e2e-upgrade
