@@ -11,7 +11,7 @@ use seedbed_seed::{Outcome, ProgressReporter};
 
 use crate::{
     error::Error,
-    output::{Format, wrapped},
+    output::{Format, beside, wrapped},
 };
 
 /// The environment variable with the start time in Unix seconds. Scripts use it to print the same elapsed
@@ -114,10 +114,21 @@ impl Console {
 
     /// Prints sentences. On a terminal, they are wrapped to its width.
     pub(crate) fn print_paragraph(&self, text: &str) {
-        match console::Term::stdout().size_checked() {
-            Some((_, width)) => self.print(&wrapped(text, width.into())),
+        match self.width() {
+            Some(width) => self.print(&wrapped(text, width)),
             None => self.print(text),
         }
+    }
+
+    /// Prints text in a column to the right of a label.
+    pub(crate) fn print_beside(&self, label: &str, text: &str) {
+        self.print(&beside(label, text, self.width()));
+    }
+
+    fn width(&self) -> Option<usize> {
+        let terminal =
+            if self.uses_standard_error { console::Term::stderr() } else { console::Term::stdout() };
+        terminal.size_checked().map(|(_, width)| width.into())
     }
 
     pub(crate) fn print_objects(

@@ -90,6 +90,20 @@ pub(crate) fn wrapped(text: &str, width: usize) -> String {
     text.split('\n').map(wrap).collect::<Vec<_>>().join("\n")
 }
 
+/// Puts text to the right of a label, and wraps its sentences. A line after the first can be a command to copy, so it stays whole.
+pub(crate) fn beside(label: &str, text: &str, width: Option<usize>) -> String {
+    let column = measure_text_width(label);
+    let (first, rest) = text.split_at(text.find('\n').unwrap_or(text.len()));
+    let first = width.map_or_else(|| first.to_owned(), |width| wrapped(first, width.saturating_sub(column)));
+    format!("{label}{}", format!("{first}{rest}").replace('\n', &format!("\n{:column$}", "")))
+}
+
+/// Gives each part of a long message its own line. The operator separates the causes in a message with semicolons.
+pub(crate) fn itemized(message: &str) -> String {
+    const LONG: usize = 200;
+    if message.len() > LONG { message.replace("; ", ";\n  ") } else { message.to_owned() }
+}
+
 pub(crate) fn headings(names: &[&str]) -> Vec<String> {
     names.iter().map(|&name| name.to_owned()).collect()
 }
@@ -104,6 +118,22 @@ mod tests {
             wrapped("\nthe pod cannot pull registry.test/a:1\n  two", 12),
             "\nthe pod\n  cannot\n  pull\n  registry.test/a:1\n  two"
         );
+    }
+
+    #[test]
+    fn command_beside_a_label_is_not_wrapped() {
+        let text = "it is full. Run:\nsudo rm one two three";
+        assert_eq!(
+            beside("disk ", text, Some(16)),
+            "disk it is full.\n       Run:\n     sudo rm one two three"
+        );
+        assert_eq!(beside("disk ", text, None), "disk it is full. Run:\n     sudo rm one two three");
+    }
+
+    #[test]
+    fn long_message_has_a_line_for_each_cause() {
+        assert_eq!(itemized("a: down; b: down"), "a: down; b: down");
+        assert_eq!(itemized(&["an add-on is not ready"; 12].join("; ")).lines().count(), 12);
     }
 
     #[test]

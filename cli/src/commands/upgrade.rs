@@ -21,7 +21,7 @@ use crate::{
     error::Error,
     interrupt,
     objects::{HasState as _, Key, State},
-    output::{headings, table},
+    output::{headings, itemized, table},
     releases::{choose, warn_if_untested},
     seed_cluster::SeedCluster,
 };
@@ -179,8 +179,10 @@ async fn plan(
     let plan = plan?;
     match output.format {
         Some(format) => console.print_objects(format, &[&plan])?,
-        None if patch.is_some() => console.print(&format!("{}{}", actions(&plan), findings(&plan))),
-        None => console.print(&format!("{}{}", steps(&plan), findings(&plan))),
+        None => {
+            console.print(&if patch.is_some() { actions(&plan) } else { steps(&plan) });
+            findings(&plan).strip_prefix('\n').inspect(|text| console.print_paragraph(text));
+        }
     }
     let state = plan.state();
     if has_reason(&state, condition::SUCCEEDED, &[Reason::PreflightPassed]) {
@@ -239,7 +241,13 @@ fn is_reversible(status: &seedbed_crds::ClusterUpgradeStatus, id: &str) -> bool 
 fn findings(upgrade: &ClusterUpgrade) -> String {
     let all = upgrade.status.iter().flat_map(|status| &status.findings);
     all.map(|found| {
-        format!("\n\n{:?}, {:?}: {}\n  {}", found.severity, found.check, found.object, found.message)
+        format!(
+            "\n\n{:?}, {:?}: {}\n  {}",
+            found.severity,
+            found.check,
+            found.object,
+            itemized(&found.message)
+        )
     })
     .collect::<Vec<_>>()
     .concat()

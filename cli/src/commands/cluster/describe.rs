@@ -15,6 +15,7 @@ use crate::{
     console::Console,
     error::Error,
     objects::{HasState, Key, State},
+    output::itemized,
     seed_cluster::SeedCluster,
 };
 
@@ -76,7 +77,7 @@ pub(super) async fn describe(
                 "\n{} {}: {}",
                 key.name,
                 style(&found.reason).red().bold(),
-                found.message
+                itemized(&found.message)
             ));
             Reason::of(&found.reason)
                 .inspect(|reason| console.print_paragraph(&format!("What to do: {}", reason.remedy())));

@@ -19,8 +19,7 @@ pub(super) fn doctor(instance: &Instance, args: &HostArgs, console: &Console) ->
     let facts = Facts::read(instance, args)?;
     let findings: Vec<Finding> = [programs(&facts)].into_iter().chain(findings::all(&facts)).collect();
     for finding in &findings {
-        let text = format!("{:<8} {:<10} {}", finding.level.as_str(), finding.topic, finding.text);
-        console.print(&text.replace('\n', &format!("\n{:20}", "")));
+        console.print_beside(&format!("{:<8} {:<10} ", finding.level.as_str(), finding.topic), &finding.text);
     }
     Ok(if findings.iter().any(|finding| finding.level == Level::Error) {
         ExitCode::FAILURE
