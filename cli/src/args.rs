@@ -99,6 +99,15 @@ impl Cli {
                 error.remove(ContextKind::SuggestedSubcommand);
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
             }
+            // clap would suggest --namespace.
+            if matches!(error.get(ContextKind::InvalidArg), Some(ContextValue::String(flag)) if flag == "--name")
+                && error.kind() == clap::error::ErrorKind::UnknownArgument
+            {
+                let tip = "write the name after the command, without --name";
+                error.remove(ContextKind::SuggestedArg);
+                error.remove(ContextKind::Usage);
+                error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+            }
             error
         })
     }

@@ -1,7 +1,7 @@
 //! Names our command for one that a user knows from kind, k3d or minikube.
 
 /// The first words of the other tool's command, and what does the same here. Longer ones come first.
-const COMMANDS: [(&str, &str); 23] = [
+const COMMANDS: [(&str, &str); 26] = [
     ("create cluster", "cluster create NAME"),
     ("delete clusters", "cluster delete NAME…"),
     ("delete cluster", "cluster delete NAME"),
@@ -16,6 +16,9 @@ const COMMANDS: [(&str, &str); 23] = [
     ("kubeconfig merge", "contexts"),
     ("node list", "cluster describe NAME"),
     ("node ls", "cluster describe NAME"),
+    ("upgrade status", "cluster describe NAME"),
+    ("upgrade list", "cluster describe NAME"),
+    ("upgrade rollback", "upgrade cancel NAME"),
     ("profile list", "cluster list"),
     ("create", "cluster create NAME"),
     ("delete", "cluster delete NAME"),
@@ -44,6 +47,13 @@ mod tests {
 
     use super::*;
     use crate::args::Cli;
+
+    #[test]
+    fn flag_for_the_name_is_not_taken_for_the_namespace() {
+        let error =
+            Cli::try_parse_with_tips(&["x", "cluster", "delete", "--name", "dev"]).unwrap_err().to_string();
+        assert!(error.contains("without --name") && !error.contains("--namespace"), "{error}");
+    }
 
     #[test]
     fn each_habit_is_unknown_and_leads_to_a_command() {
