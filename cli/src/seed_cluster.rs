@@ -283,7 +283,14 @@ fn use_address(access: &mut ClusterAccess, cluster: &DevCluster) {
 
 async fn config_of_context(target: &Target) -> Result<Config, Error> {
     let failed = |error| {
-        Error::api("find an instance (`kubectl seedbed up` starts one) or to read the kubeconfig", &error)
+        let error = Error::api("read the kubeconfig", &error);
+        if target.names_context() {
+            return error;
+        }
+        Error::message(format!(
+            "Seedbed is not set up on this computer: run `kubectl seedbed up` first\n\
+             To use a seed cluster that runs elsewhere, select it with --context ({error})"
+        ))
     };
     let kubeconfig =
         target.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from).map_err(failed)?;

@@ -58,7 +58,8 @@ fn existing(dir: &Path) -> Result<ReleaseStore, Error> {
     let store = ReleaseStore { dir: dir.to_owned() };
     if !dir.is_dir() || store.releases("")?.is_empty() {
         return Err(Error::message(format!(
-            "no releases found in {}: run `kubectl seedbed release build` first, or choose another directory with --dir",
+            "no releases found in {}: run `kubectl seedbed release build` first, or choose another directory with --dir\n\
+             To list the Kubernetes versions of an instance, run `kubectl --context seed get kubernetesreleases`",
             dir.display()
         )));
     }
