@@ -48,8 +48,12 @@ pub(crate) enum SnapshotCommand {
     #[command(visible_alias = "rm")]
     Delete {
         /// Names of the snapshots.
-        #[arg(required = true, value_name = "SNAPSHOT", value_parser = names::snapshot)]
+        #[arg(required_unless_present = "cluster", value_name = "SNAPSHOT", value_parser = names::snapshot)]
         names: Vec<String>,
+        /// Delete all snapshots that were taken of a cluster with this name, including undo snapshots and final snapshots.
+        /// The cluster does not have to exist any more.
+        #[arg(long, value_name = "CLUSTER", conflicts_with = "names", value_parser = names::cluster)]
+        cluster: Option<String>,
         /// Do not fail if a snapshot does not exist.
         #[arg(long)]
         ignore_not_found: bool,

@@ -45,8 +45,18 @@ pub(super) async fn snapshot(
             // The cluster may have other keys now.
             contexts::update(seed, console).await
         }
-        SnapshotCommand::Delete { names, ignore_not_found, wait } => {
+        SnapshotCommand::Delete { names, cluster, ignore_not_found, wait } => {
             let mut snapshots = Vec::new();
+            if let Some(cluster) = cluster {
+                snapshots = seed.in_own_namespace().list().await?;
+                snapshots.retain(|snapshot| is_taken_of(snapshot, cluster));
+                if snapshots.is_empty() && !ignore_not_found {
+                    let namespace = seed.namespace();
+                    return Err(Error::message(format!(
+                        "no snapshots of the cluster {cluster:?} found in namespace {namespace:?}"
+                    )));
+                }
+            }
             for name in names {
                 snapshots.extend(if *ignore_not_found {
                     seed.api().get_opt(name).await.map_err(seed.failed("read the snapshot"))?
@@ -68,6 +78,11 @@ pub(super) async fn snapshot(
             transfer::import(seed, file, name.as_deref(), console).await
         }
     }
+}
+
+/// An imported snapshot refers to no cluster: it is of one in another instance, which may just have the same name.
+fn is_taken_of(snapshot: &ClusterSnapshot, cluster: &str) -> bool {
+    snapshot.spec.cluster_ref.as_ref().is_some_and(|found| found.name == cluster)
 }
 
 async fn list(seed: &SeedCluster, args: ListArgs, console: &Console) -> Result<(), Error> {
