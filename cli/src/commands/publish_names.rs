@@ -54,9 +54,11 @@ async fn update(
     let machines: Vec<DevMachine> =
         changes.list(seed.list_api()).await.map_err(seed.failed("list the machines"))?;
     routes.retain(|key, _| clusters.iter().any(|cluster| Key::of(cluster) == *key));
-    for cluster in
-        clusters.iter().filter(|cluster| cluster.status.as_ref().is_some_and(|status| status.initialized))
-    {
+    // Waiting for a hibernated cluster would delay the names of all others.
+    let can_respond = |cluster: &&DevCluster| {
+        cluster.status.as_ref().is_some_and(|status| status.initialized && status.hibernation.is_none())
+    };
+    for cluster in clusters.iter().filter(can_respond) {
         let Some(child) = seed.child(cluster).await? else { continue };
         // A cluster that does not answer keeps its names.
         if let Ok(Ok(hosts)) = timeout(CHILD_TIMEOUT, hosts_of_routes(child, changes)).await {
