@@ -140,7 +140,7 @@ reasons! {
     /// The cluster's machines are shutting down for hibernation.
     Hibernating => "Wait. A guest that does not shut down within two minutes is forced off.",
     /// The cluster's machines are off, because of `spec.powerState` or a schedule.
-    Hibernated => "To start them, run kubectl seedbed cluster wake, or set spec.powerState of the DevCluster to Running.",
+    Hibernated => "To start the cluster, run kubectl seedbed cluster wake NAME, or set spec.powerState of the DevCluster to Running.",
     /// The cluster is starting after hibernation.
     Waking => "Wait. If the cluster is not Ready after ten minutes, the reason changes to show what is not ready.",
     /// The disks of the cluster are being copied or imported.
@@ -196,7 +196,7 @@ reasons! {
     /// The storage pool of the host does not exist or is not active.
     StoragePoolUnusable => "Define and start the pool on the host, or change spec.libvirt.storagePool.",
     /// No `KubernetesRelease` has the required version, or the one in `spec.releaseRef` does not exist.
-    ReleaseNotFound => "Create the KubernetesRelease, or change the field that the message names.",
+    ReleaseNotFound => "Add the Kubernetes version with kubectl seedbed release add VERSION, or change the field that the message names. In a seed cluster of your own, create the KubernetesRelease.",
     /// Files of the release are being copied to the host.
     ReleaseTransferring => "Wait.",
     /// A file of the release cannot be read, or its digest differs from the spec.

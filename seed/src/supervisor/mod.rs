@@ -79,7 +79,7 @@ fn keep_pool_adapted(instance: Instance) {
 fn connect_machine(instance: &Instance, settings: &Settings) -> Result<()> {
     if Namespaces::new(instance).contain_this_process() {
         log_line(
-            "started inside the network namespace: until the next `kubectl seedbed up`, this machine cannot reach the instance",
+            "started inside the network namespace: until the next `kubectl seedbed up`, this computer cannot reach the instance",
         );
         return Ok(());
     }
