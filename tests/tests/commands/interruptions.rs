@@ -173,7 +173,9 @@ fn no_command_is_forgotten(ctx: &TestContext, command: &str) {
         );
         return;
     };
-    for verb in list.lines().map_while(|line| line.split_whitespace().next()).filter(|verb| *verb != "help") {
+    // A long description continues on lines that are indented further.
+    let entries = list.lines().filter(|line| !line.starts_with("   "));
+    for verb in entries.map_while(|line| line.split_whitespace().next()).filter(|verb| *verb != "help") {
         no_command_is_forgotten(ctx, format!("{command} {verb}").trim());
     }
 }
