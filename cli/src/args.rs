@@ -245,7 +245,7 @@ pub(crate) enum Command {
         /// The cluster whose nodes and pods are included. Default: all clusters.
         #[arg(value_name = "CLUSTER", value_parser = names::cluster)]
         cluster: Option<String>,
-        /// The file to write, which must not exist yet. Default: seedbed-support-TIME.tar.
+        /// The file to write, which must not exist yet. Default: seedbed-support-TIME-PID.tar.
         #[arg(long)]
         file: Option<PathBuf>,
     },

@@ -288,7 +288,7 @@ async fn config_of_context(target: &Target) -> Result<Config, Error> {
             return error;
         }
         Error::message(format!(
-            "Seedbed is not set up on this computer: run `kubectl seedbed up` first\n\
+            "the default instance of Seedbed does not exist: run `kubectl seedbed up` first, or select another one with --instance\n\
              To use a seed cluster that runs elsewhere, select it with --context ({error})"
         ))
     };

@@ -330,7 +330,7 @@ impl Instance {
     pub fn existing_settings(&self) -> Result<Settings> {
         self.settings()?.ok_or_else(|| {
             Error::message(format!(
-                "the instance {self} does not exist in {}: run `kubectl seedbed up` to create it",
+                "the instance {self} does not exist (there are no settings in {}): run `kubectl seedbed up` to create it",
                 self.dir().display()
             ))
         })

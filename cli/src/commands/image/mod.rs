@@ -73,7 +73,9 @@ fn selected(seed: &SeedCluster, only: &ImageClusters, known: Option<&[Key]>) -> 
         } else {
             format!("the clusters on this computer are {}", all.join(", "))
         };
-        Err(Error::message(format!("DevCluster \"{name}\" not found in namespace \"{namespace}\": {others}")))
+        Err(Error::message(format!(
+            "DevCluster \"{name}\" in namespace \"{namespace}\" does not run on this computer: {others}"
+        )))
     });
     Ok(Vec::from_iter(keys.collect::<Result<BTreeSet<_>, _>>()?))
 }

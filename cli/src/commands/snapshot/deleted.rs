@@ -40,7 +40,7 @@ fn describe(snapshot: &ClusterSnapshot) -> String {
         status.expires_at.as_ref().map(|at| format!(", and expires at {}", time(at))).unwrap_or_default();
     let command = names::restore_command(&snapshot.namespace().unwrap_or_default(), &name);
     format!(
-        "The final snapshot {name} has {machines} machine{plural} from before a deletion at {taken}{expires}. To get them back, run:\n  {command}"
+        "The final snapshot {name} has {machines} machine{plural} from before a deletion at {taken}{expires}. To restore it, run:\n  {command}"
     )
 }
 

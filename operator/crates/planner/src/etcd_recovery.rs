@@ -174,7 +174,7 @@ fn source_problem(members: &[Member], from: &str) -> Option<Step> {
     };
     let why = source.absence()?;
     Some(failure(format!(
-        "spec.controlPlane.recoverFrom: {from} is {why}, but the recovery needs a running machine: start it, or name another one"
+        "spec.controlPlane.recoverFrom: {from} is {why}, but the recovery needs a running machine: start, resume or reconnect it, or name another one"
     )))
 }
 

@@ -76,7 +76,7 @@ impl Exclusion {
                 return format!("namespaceSelector does not match namespace {namespace}");
             }
             Self::NoAddresses => "no free range in nodeAddressRange",
-            Self::RangeConflict => "the ranges in spec.network conflict with the host's",
+            Self::RangeConflict => "the ranges in spec.network are not available on the host",
             Self::NoEtcd => "a simulated host supports only one control plane node",
             Self::Simulated => "a simulated host is chosen only with spec.hostSelector",
             Self::NotSelected => "spec.hostSelector does not match",
@@ -258,7 +258,7 @@ mod tests {
             "unschedulable: closed",
             "namespaceSelector does not match namespace web: theirs",
             "no free range in nodeAddressRange: crowded",
-            "the ranges in spec.network conflict with the host's: overlapping",
+            "the ranges in spec.network are not available on the host: overlapping",
             "a simulated host is chosen only with spec.hostSelector: rehearsal",
             "emulated CPUs: slow",
             "does not have more free memory than the chosen host: tight",

@@ -102,7 +102,7 @@ pub fn loss(members: &[Member]) -> Option<Wait> {
     let advice = if stalled {
         "to rebuild etcd"
     } else {
-        "start the machines again, or, if they are permanently lost"
+        "start, resume or reconnect the machines, or, if they are permanently lost"
     };
     let message = format!(
         "etcd has no quorum: {}; {advice}, set spec.controlPlane.recoverFrom to {}",

@@ -125,7 +125,7 @@ pub fn up_to_date(scope: &ClusterScope, observed: &ClusterObservation) -> Condit
             None => ConditionUpdate::new(type_, true, Reason::AsExpected, ""),
         };
     }
-    // With a single machine, the deletion would destroy the cluster.
+    // With three nodes, etcd keeps its quorum even if a replacement fails.
     let first =
         if observed.control_planes.len() > 1 { "" } else { "set spec.controlPlane.replicas to 3, then " };
     let message = format!(

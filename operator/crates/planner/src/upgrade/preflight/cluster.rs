@@ -36,7 +36,7 @@ pub(super) fn paused(input: &PreflightInput, findings: &mut Findings) {
         findings.error(
             PreflightCheck::Paused,
             format!("DevCluster {}", input.cluster),
-            "the cluster is hibernated: wake it with `kubectl seedbed cluster wake`",
+            "the cluster is hibernated: wake it with `kubectl seedbed cluster wake NAME`",
         );
     }
 }
