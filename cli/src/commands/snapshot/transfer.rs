@@ -126,7 +126,8 @@ pub(super) async fn import(
     name: Option<&str>,
     console: &Console,
 ) -> Result<(), Error> {
-    let (instance, what) = (instance(seed)?, path.display().to_string());
+    let instance = instance(seed)?;
+    let what = if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() };
     let name = name.map_or_else(|| name_of(path), |name| Ok(name.to_owned()))?;
     let damaged = |why: String| {
         Error::message(format!(
