@@ -177,12 +177,11 @@ async fn plan(
     };
     api.delete(&name, &DeleteParams::default()).await.map_err(seed.failed("delete the plan"))?;
     let plan = plan?;
-    match output.format {
-        Some(format) => console.print_objects(format, &[&plan])?,
-        None => {
-            console.print(&if patch.is_some() { actions(&plan) } else { steps(&plan) });
-            findings(&plan).strip_prefix('\n').inspect(|text| console.print_paragraph(text));
-        }
+    if let Some(format) = output.format {
+        console.print_objects(format, &[&plan])?;
+    } else {
+        console.print(&if patch.is_some() { actions(&plan) } else { steps(&plan) });
+        findings(&plan).strip_prefix('\n').inspect(|text| console.print_paragraph(text));
     }
     let state = plan.state();
     if has_reason(&state, condition::SUCCEEDED, &[Reason::PreflightPassed]) {
