@@ -72,11 +72,14 @@ refusal() { ! "$@" 2>&1; }
 
 # survives REFUSAL UNDO COMMAND...: interrupts the command at several moments and repeats it, and then runs two at a time. The command
 # line UNDO takes its effect back in between, and has to succeed. If another run has done the work, the command may fail with the regular
-# expression REFUSAL.
+# expression REFUSAL, unless that is empty.
 survives() {
   local refused=$1 undo=$2 delay first
   shift 2
-  is_done() { local output; output=$("$@" 2>&1) || grep -E "$refused" <<<"$output" || { echo "$output" && return 1; }; }
+  is_done() {
+    local output
+    output=$("$@" 2>&1) || [[ -n $refused && $output =~ $refused ]] || { echo "$output" && return 1; }
+  }
   for delay in 0.05 0.3 1; do
     timeout --signal INT "$delay" "$@" || true
     is_done "$@" && bash -c "$undo" || return
