@@ -23,9 +23,8 @@ pub(super) fn init(dir: &Path, url: Option<&str>, console: &Console) -> Result<(
     // Without Git, nothing is to be written.
     git(Path::new("."), &["--version"])?;
     fs::create_dir_all(dir).map_err(Error::file("create the directory", dir))?;
-    // Two runs of Git would fail on each other's lock of the index.
-    let _turn =
-        fs::File::open(dir).and_then(|dir| dir.lock().map(|()| dir)).map_err(Error::file("lock", dir))?;
+    // Two runs of Git would fail on each other's lock of the index. NFS cannot lock a directory, which must not stop a single run.
+    let _turn = fs::File::open(dir).and_then(|dir| dir.lock().map(|()| dir)).ok();
     let files = template(dir, &url.map_or_else(|| url_of(dir), |url| Ok(url.to_owned()))?);
     if let Some(found) = foreign_entry(dir, &files)? {
         return Err(Error::Unfinished {
