@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::single::{ACTIONS, PROBLEM, SingleRun};
 
-/// Timeout of one simulation run in real time.
+/// Timeout of one simulation run in real time, not counting the time in which it waits for a CPU.
 const TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Result of a simulation run in another process.
@@ -69,6 +69,18 @@ pub(super) fn simulate(single: &SingleRun) -> RunResult {
     RunResult { problem, actions }
 }
 
+/// Returns how long the threads of a process were ready to run while others had the CPUs. `make test` runs the simulation at the lowest
+/// priority. The second field of `schedstat` is that time in nanoseconds: <https://docs.kernel.org/scheduler/sched-stats.html>.
+fn waited_for_cpu(pid: u32) -> Duration {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let files = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("schedstat")).ok());
+    files
+        .filter_map(|text| text.split(' ').nth(1)?.parse().ok())
+        .map(Duration::from_nanos)
+        .max()
+        .unwrap_or_default()
+}
+
 /// Returns what the command prints, and whether it ended before the timeout.
 pub(super) fn output(mut command: Command) -> std::io::Result<(String, bool)> {
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
@@ -84,7 +96,7 @@ pub(super) fn output(mut command: Command) -> std::io::Result<(String, bool)> {
     let started = Instant::now();
     let mut finished = true;
     while child.try_wait()?.is_none() {
-        if started.elapsed() > TIMEOUT {
+        if started.elapsed() > TIMEOUT && started.elapsed() > TIMEOUT + waited_for_cpu(child.id()) {
             finished = false;
             child.kill()?;
         }
