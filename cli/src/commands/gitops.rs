@@ -27,13 +27,11 @@ pub(super) fn init(dir: &Path, url: Option<&str>, console: &Console) -> Result<(
     let _turn = fs::File::open(dir).and_then(|dir| dir.lock().map(|()| dir)).ok();
     let files = template(dir, &url.map_or_else(|| url_of(dir), |url| Ok(url.to_owned()))?);
     if let Some(found) = foreign_entry(dir, &files)? {
-        return Err(Error::Unfinished {
-            object: dir.display().to_string(),
-            message: format!(
-                "the directory already contains {}, so nothing was written; choose a new or empty directory",
-                found.strip_prefix(dir).unwrap_or(&found).display()
-            ),
-        });
+        return Err(Error::message(format!(
+            "{}: the directory already contains {}, so nothing was written; choose a new or empty directory",
+            dir.display(),
+            found.strip_prefix(dir).unwrap_or(&found).display()
+        )));
     }
     for (path, text) in files.iter().filter(|(path, _)| !has_content(path)) {
         fs::create_dir_all(path.parent().unwrap_or(dir))
