@@ -48,11 +48,7 @@ pub(super) async fn wait(
                 1 => "; 1 more will be updated when it is running".to_owned(),
                 count => format!("; {count} more will be updated when they are running"),
             };
-            return Ok(format!(
-                "{} {}{others}",
-                running.len(),
-                if running.len() == 1 { "node" } else { "nodes" }
-            ));
+            return Ok(format!("{}{others}", seedbed_planner::message::count(running.len(), "node")));
         };
         // The user may have fixed the cause of an earlier failure, and the operator tries again.
         let earlier: &Vec<_> =

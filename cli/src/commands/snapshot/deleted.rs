@@ -33,14 +33,13 @@ pub(crate) async fn final_snapshots(
 
 fn describe(snapshot: &ClusterSnapshot) -> String {
     let (name, status) = (snapshot.name_any(), snapshot.status.clone().unwrap_or_default());
-    let machines = status.machines.unwrap_or_default();
-    let plural = if machines == 1 { "" } else { "s" };
+    let machines = seedbed_planner::message::count(status.machines.unwrap_or_default(), "machine");
     let taken = status.taken_at.as_ref().map(time).unwrap_or_default();
     let expires =
         status.expires_at.as_ref().map(|at| format!(", and expires at {}", time(at))).unwrap_or_default();
     let command = names::restore_command(&snapshot.namespace().unwrap_or_default(), &name);
     format!(
-        "The final snapshot {name} has {machines} machine{plural} from before a deletion at {taken}{expires}. To restore it, run:\n  {command}"
+        "The final snapshot {name} has {machines} from before a deletion at {taken}{expires}. To restore it, run:\n  {command}"
     )
 }
 

@@ -131,13 +131,9 @@ pub(super) fn disk_copies(host: &HypervisorHost) -> Option<&str> {
 
 pub(super) fn describe(snapshot: &ClusterSnapshot) -> String {
     let status = snapshot.status.clone().unwrap_or_default();
-    let (machines, size) = (status.machines.unwrap_or_default(), status.size.unwrap_or_default());
-    let plural = if machines == 1 { "" } else { "s" };
-    format!(
-        "{}: {machines} machine{plural} of {}, {size}",
-        snapshot.name_any(),
-        status.cluster.unwrap_or_default()
-    )
+    let machines = seedbed_planner::message::count(status.machines.unwrap_or_default(), "machine");
+    let size = status.size.unwrap_or_default();
+    format!("{}: {machines} of {}, {size}", snapshot.name_any(), status.cluster.unwrap_or_default())
 }
 
 /// Returns what a complete snapshot contains, and all data of its Secret.

@@ -498,20 +498,20 @@ pub fn decide_deletion(observed: &ClusterDeletion) -> Decision {
     if observed.undeleted_machines > 0 {
         return Decision::Run(Effect::DeleteMachines);
     }
-    let waiting = |count: usize, what: &str| {
-        let mut parts = vec![format!("waiting for the deletion of {count} {what}")];
+    let waiting = |what: &str| {
+        let mut parts = vec![format!("waiting for the deletion of {what}")];
         parts.extend(observed.blocked.iter().cloned());
         wait(Reason::Deleting, parts.join("; "), RequeueHint::Later)
     };
     if observed.machines > 0 {
-        return waiting(observed.machines, "machines");
+        return waiting(&crate::message::count(observed.machines, "machine"));
     }
     // Upgrades that remain would block their names for a new cluster with this cluster's name.
     if !observed.undeleted_upgrades.is_empty() {
         return Decision::Run(Effect::DeleteUpgrades(observed.undeleted_upgrades.clone()));
     }
     if observed.upgrades > 0 {
-        return waiting(observed.upgrades, "ClusterUpgrades");
+        return waiting(&crate::message::count(observed.upgrades, "ClusterUpgrade"));
     }
     match &observed.network {
         Observed::Unknown(why) => return unknown(Reason::HostUnreachable, why),
@@ -523,7 +523,7 @@ pub fn decide_deletion(observed: &ClusterDeletion) -> Decision {
         return Decision::Run(Effect::DeleteSecrets);
     }
     if observed.secrets > 0 {
-        return waiting(observed.secrets, "Secrets and ConfigMaps");
+        return waiting(&format!("{} of the cluster's Secrets and ConfigMaps", observed.secrets));
     }
     Decision::Run(Effect::RemoveFinalizer)
 }
@@ -707,7 +707,7 @@ mod tests {
         let Decision::Wait(wait) = decide_deletion(&observed) else { panic!("does not wait") };
         assert_eq!(
             wait.message,
-            "waiting for the deletion of 1 Secrets and ConfigMaps; Secret demo-ca waits for a finalizer"
+            "waiting for the deletion of 1 of the cluster's Secrets and ConfigMaps; Secret demo-ca waits for a finalizer"
         );
     }
 

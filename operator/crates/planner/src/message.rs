@@ -1,5 +1,7 @@
 //! Keeps messages short: each cause appears once, however many objects or attempts have it.
 
+use std::fmt::Display;
+
 /// How many subjects a message names.
 const MAX_NAMED: usize = 5;
 
@@ -22,6 +24,12 @@ pub fn list(names: &[impl AsRef<str>]) -> String {
         0 => first.join(", "),
         others => format!("{} and {others} more", first.join(", ")),
     }
+}
+
+/// Returns a number with its noun, such as `1 machine` or `2 machines`.
+pub fn count(number: impl TryInto<u8> + Display + Copy, noun: &str) -> String {
+    let ending = if number.try_into().is_ok_and(|number| number == 1) { "" } else { "s" };
+    format!("{number} {noun}{ending}")
 }
 
 /// Keeps only the last occurrence of each line of a log. A command that is retried prints the same error each time.
@@ -62,6 +70,14 @@ mod tests {
         let groups = by_cause([("a", "full"), ("b", "off"), ("c", "full")]);
         assert_eq!(groups, [(vec!["a", "c"], "full"), (vec!["b"], "off")]);
         assert_eq!(list(&["a", "b", "c", "d", "e", "f", "g"]), "a, b, c, d, e and 2 more");
+    }
+
+    #[test]
+    fn only_one_is_singular() {
+        assert_eq!(
+            [0, 1, 2, 257].map(|number| count(number, "node")),
+            ["0 nodes", "1 node", "2 nodes", "257 nodes"]
+        );
     }
 
     #[test]

@@ -265,7 +265,10 @@ async fn reconcile_delete(
         None => None,
     };
     let summary = failure.unwrap_or_else(|| {
-        let mut parts = vec![format!("waiting for the deletion of {} machines", machines.len())];
+        let mut parts = vec![format!(
+            "waiting for the deletion of {}",
+            seedbed_planner::message::count(machines.len(), "machine")
+        )];
         parts.extend(blocked_machines(&machines));
         ReadySummary::Progressing(Reason::Deleting, parts.join("; "))
     });
