@@ -1,7 +1,5 @@
 //! Objects in child clusters that users see with kubectl, other than nodes.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
-
 use std::sync::Arc;
 use std::time::Duration;
 

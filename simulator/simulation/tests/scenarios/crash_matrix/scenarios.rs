@@ -17,7 +17,7 @@ use seedbed_simulation::objects::{
 use seedbed_simulation::{Environment, NAMESPACE, Settings};
 use serde_json::{Value, json};
 
-use crate::run::ScenarioRun;
+use super::run::ScenarioRun;
 
 /// The initial Kubernetes version.
 pub const VERSION: &str = "v1.35.4";

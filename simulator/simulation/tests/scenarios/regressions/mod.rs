@@ -1,43 +1,22 @@
 //! Regression tests for failures that simulation runs found.
 
-// Test helpers panic to fail the test that calls them.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-#[path = "regressions/allocations.rs"]
 mod allocations;
-#[path = "regressions/data_loss.rs"]
 mod data_loss;
-#[path = "regressions/final_snapshots.rs"]
 mod final_snapshots;
-#[path = "regressions/hibernation.rs"]
 mod hibernation;
-#[path = "regressions/hosts.rs"]
 mod hosts;
-#[path = "regressions/in_place.rs"]
 mod in_place;
-#[path = "regressions/local_volumes.rs"]
 mod local_volumes;
-#[path = "regressions/lost_machines.rs"]
 mod lost_machines;
-#[path = "regressions/node_cidrs.rs"]
 mod node_cidrs;
-#[path = "regressions/nodes.rs"]
 mod nodes;
-#[path = "regressions/outages.rs"]
 mod outages;
-#[path = "regressions/pki.rs"]
 mod pki;
-#[path = "regressions/placement.rs"]
 mod placement;
-#[path = "regressions/pools.rs"]
 mod pools;
-#[path = "regressions/settings.rs"]
 mod settings;
-#[path = "regressions/snapshots.rs"]
 mod snapshots;
-#[path = "regressions/specs.rs"]
 mod specs;
-#[path = "regressions/upgrades.rs"]
 mod upgrades;
 
 use std::sync::Arc;

@@ -2,8 +2,6 @@
 //!
 //! The files in `tests/released` are from real machines. Simulated ones take their place: the operator creates them for the objects without
 //! their statuses, and then the API gets the objects back exactly as the release left them.
-#![allow(clippy::unwrap_used, reason = "tests may panic")]
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -29,17 +27,17 @@ struct Recording {
 }
 
 const V0_1: Recording = Recording {
-    ready: include_str!("../../../tests/released/0.1.0/ready.json"),
-    upgrading: include_str!("../../../tests/released/0.1.0/upgrading.json"),
-    addon_jobs: include_str!("../../../tests/released/0.1.0/addon-jobs.json"),
+    ready: include_str!("../../../../tests/released/0.1.0/ready.json"),
+    upgrading: include_str!("../../../../tests/released/0.1.0/upgrading.json"),
+    addon_jobs: include_str!("../../../../tests/released/0.1.0/addon-jobs.json"),
     version: "v1.35.4",
     next_version: "v1.36.3",
     node_address_range: "10.64.0.0/16",
 };
 const V0_2: Recording = Recording {
-    ready: include_str!("../../../tests/released/0.2.0/ready.json"),
-    upgrading: include_str!("../../../tests/released/0.2.0/upgrading.json"),
-    addon_jobs: include_str!("../../../tests/released/0.2.0/addon-jobs.json"),
+    ready: include_str!("../../../../tests/released/0.2.0/ready.json"),
+    upgrading: include_str!("../../../../tests/released/0.2.0/upgrading.json"),
+    addon_jobs: include_str!("../../../../tests/released/0.2.0/addon-jobs.json"),
     version: "v1.34.3",
     next_version: "v1.35.4",
     node_address_range: "10.65.0.0/16",

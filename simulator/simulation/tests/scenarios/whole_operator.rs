@@ -1,8 +1,5 @@
 //! The whole operator in a simulated environment: creation, scaling, restarts and deletion of clusters.
 
-// Test helpers panic to fail the test that calls them.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

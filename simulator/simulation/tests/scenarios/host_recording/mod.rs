@@ -13,12 +13,7 @@
 //! 3. Extract the JSON lines from the operator's log:
 //!    `sed -nE 's/^.* TRACE .*(\{"(answer|asked|call|event)".*\})$/\1/p' | awk '!seen[$0]++'`
 
-// Test helpers panic to fail the test that calls them.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-#[path = "host_recording/behavior.rs"]
 mod behavior;
-#[path = "host_recording/call_log.rs"]
 mod call_log;
 
 use std::path::Path;

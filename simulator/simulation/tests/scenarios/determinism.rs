@@ -1,7 +1,5 @@
 //! The same random seed always results in the same run.
 
-#![allow(clippy::unwrap_used)]
-
 use std::process::Command;
 
 /// Returns the output of a simulation run.

@@ -6,8 +6,8 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, MutexGuard};
 use seedbed_simulation::{Call, CallBehavior, CallOutcome, Environment, Interceptor};
 
-use crate::change_log::ChangeLog;
-use crate::effect_tracker;
+use super::change_log::ChangeLog;
+use super::effect_tracker;
 
 /// When the operator is killed.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,10 +8,10 @@ use seedbed_simulation::{Environment, Operator, Settings};
 use serde_json::Value;
 use tokio::time::sleep;
 
-use crate::change_log::{api_changes, describe_object, normalize};
-use crate::crash_injector::{Crash, CrashInjector};
-use crate::effect_tracker;
-use crate::scenarios::{Scenario, VERSION};
+use super::change_log::{api_changes, describe_object, normalize};
+use super::crash_injector::{Crash, CrashInjector};
+use super::effect_tracker;
+use super::scenarios::{Scenario, VERSION};
 
 /// Timeout of each step of a scenario in virtual time.
 const TIMEOUT: Duration = Duration::from_mins(20);

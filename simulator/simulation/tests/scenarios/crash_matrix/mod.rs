@@ -3,18 +3,10 @@
 //!
 //! The planner lists the effects. A test fails if no scenario reaches an effect.
 
-// Test helpers panic to fail the test that calls them.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-#[path = "crash_matrix/change_log.rs"]
 mod change_log;
-#[path = "crash_matrix/crash_injector.rs"]
 mod crash_injector;
-#[path = "crash_matrix/effect_tracker.rs"]
 mod effect_tracker;
-#[path = "crash_matrix/run.rs"]
 mod run;
-#[path = "crash_matrix/scenarios.rs"]
 mod scenarios;
 
 use std::collections::BTreeSet;

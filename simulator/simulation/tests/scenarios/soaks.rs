@@ -1,8 +1,5 @@
 //! The soak of an upgrade: any failure rolls the upgrade back, and the checks leave nothing behind.
 
-// Test helpers panic to fail the test that calls them.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use std::time::Duration;
 
 use seedbed_simulated_apiserver::Subresource;

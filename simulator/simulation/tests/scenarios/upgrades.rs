@@ -1,8 +1,5 @@
 //! Planning and preflight checks of upgrades.
 
-// Test helpers panic to fail the test that calls them.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
