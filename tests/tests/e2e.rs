@@ -86,7 +86,7 @@ fn main() -> ExitCode {
     }
     let cases = cases! { mode;
         [SHORT, CONTAINERS, LONG] "hypervisor: passes the conformance suite" => hypervisor::passes_conformance_suite,
-        [SHORT, CONTAINERS] "hypervisor: the same with virtual machines" => hypervisor::virtual_machines_pass_conformance_suite,
+        [CONTAINERS] "hypervisor: the same with virtual machines" => hypervisor::virtual_machines_pass_conformance_suite,
         [CONTAINERS, LONG] "guest: runs jobs and survives a power cut" => hypervisor::runs_guest_jobs,
         [CONTAINERS] "guest: the same on an emulated virtual machine" => hypervisor::runs_emulated_guest_jobs,
         [CONTAINERS] "guest: libvirt survives interrupted calls of the agent" => hypervisor::survives_interrupted_agent_calls,
@@ -117,7 +117,7 @@ fn main() -> ExitCode {
         [CONTAINERS] "control plane: three machines survive the failure of one" => high_availability::control_plane_survives_a_failure,
         [CONTAINERS] "control plane: etcd is rebuilt after it lost its quorum" => high_availability::lost_quorum_is_recovered,
         [CONTAINERS] "outages: the cluster comes back after a reboot of the host" => outages::cluster_survives_a_reboot_of_the_host,
-        [SHORT, CONTAINERS] "outages: an isolated node comes back" => outages::isolated_node_comes_back,
+        [CONTAINERS] "outages: an isolated node comes back" => outages::isolated_node_comes_back,
         [CONTAINERS] "outages: a halted and a killed node come back" => outages::stopped_node_comes_back,
         [LONG] "idle: the operator writes nothing for two minutes" => workers::idle_operator_writes_nothing,
         [LONG] "workers: a rollout survives a libvirtd outage" => workers::rollout_survives_libvirtd_outage,
@@ -127,8 +127,8 @@ fn main() -> ExitCode {
         [UPGRADE] "upgrade: a failure after the commit restores the snapshot" => upgrades::late_failure_restores_snapshot,
         [UPGRADE] "upgrade: a damaged snapshot reverts the disk instead" => upgrades::damaged_snapshot_reverts_disk,
         [SHORT, UPGRADE] "upgrade: completes despite a killed operator and a power cut" => upgrades::completes_despite_failures,
-        [SHORT] "control plane: three machines answer while their leader has no power" => high_availability::control_plane_survives_its_leader,
-        [SHORT] "data: `up` leaves the changed sample alone" => user_data::up_leaves_the_sample_alone,
+        [UPGRADE] "control plane: three machines answer while their leader has no power" => high_availability::control_plane_survives_its_leader,
+        [UPGRADE] "data: `up` leaves the changed sample alone" => user_data::up_leaves_the_sample_alone,
         [SHORT, CONTAINERS, LONG, UPGRADE] "deletion: leaves nothing on the host or in the seed cluster" => deletion::leaves_nothing,
         [SHORT] "data: `up` does not bring the deleted sample back" => user_data::up_does_not_bring_the_sample_back,
         [CONTAINERS] "pod networks: Flannel connects the nodes, and its failure is reported" => pod_networks::flannel_connects_nodes,
