@@ -18,47 +18,26 @@
     reason = "panics fail the case, and the output shows its progress"
 )]
 
-#[path = "e2e/addons.rs"]
 mod addons;
-#[path = "e2e/background_writer.rs"]
 mod background_writer;
-#[path = "e2e/creation.rs"]
 mod creation;
-#[path = "e2e/deletion.rs"]
 mod deletion;
-#[path = "e2e/disks.rs"]
 mod disks;
-#[path = "e2e/environment.rs"]
 mod environment;
-#[path = "e2e/high_availability.rs"]
 mod high_availability;
-#[path = "e2e/hypervisor.rs"]
 mod hypervisor;
-#[path = "e2e/images.rs"]
 mod images;
-#[path = "e2e/instances.rs"]
 mod instances;
-#[path = "e2e/memory.rs"]
 mod memory;
-#[path = "e2e/network_policies.rs"]
 mod network_policies;
-#[path = "e2e/outages.rs"]
 mod outages;
-#[path = "e2e/outside.rs"]
 mod outside;
-#[path = "e2e/pod_networks.rs"]
 mod pod_networks;
-#[path = "e2e/secrets.rs"]
 mod secrets;
-#[path = "e2e/settings.rs"]
 mod settings;
-#[path = "e2e/upgrades.rs"]
 mod upgrades;
-#[path = "e2e/user_data.rs"]
 mod user_data;
-#[path = "e2e/workers.rs"]
 mod workers;
-#[path = "e2e/workloads.rs"]
 mod workloads;
 
 use std::process::ExitCode;
