@@ -105,7 +105,11 @@ test: ## Run all checks and tests that CI runs (about 25 minutes after the build
 
 .PHONY: e2e
 e2e: ## Run the end-to-end tests, which take hours (SUITES='simulation containers tutorial commands snapshots team install fresh takeover emulated')
-	@hack/e2e $(SUITES)
+	@$(if $(value CASE),hack/test --case "$$CASE",hack/e2e $(SUITES))
+
+.PHONY: e2e-list
+e2e-list: build-packages ## List the end-to-end cases; make e2e CASE='PART OF A NAME' runs one of them
+	@hack/test --list
 
 .PHONY: e2e-upgrade
 e2e-upgrade: ## Test all outcomes of an upgrade on container machines (NEXT=v1.36.3)

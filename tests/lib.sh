@@ -26,10 +26,22 @@ after_instances=''
 # After a failure, tests print what helps to find its cause.
 describe() { :; }
 
+# The harness names the directory.
+save_support_bundles() {
+  local instance
+  [ -n "${SEEDBED_TEST_EVIDENCE:-}" ] && mkdir -p "$SEEDBED_TEST_EVIDENCE" || return
+  for instance in "${instances[@]}"; do
+    kubectl-seedbed --instance "$instance" support-bundle --file "$SEEDBED_TEST_EVIDENCE/$instance.tar"
+  done
+}
+
 finish() {
   local status=$? instance job
   set +e
-  [ "$status" -eq 0 ] || describe
+  if [ "$status" -ne 0 ]; then
+    describe
+    save_support_bundles
+  fi
   for job in $(jobs -p); do kill "$job" 2>/dev/null; done
   if [ "$status" -ne 0 ] && [ -n "${KEEP:-}" ]; then
     echo "kept $work and the instances ${instances[*]}"
@@ -38,7 +50,7 @@ finish() {
     "${after_instances:-true}" || status=1
     remove_tree "$work"
   fi
-  if [ "$status" -eq 0 ]; then echo "test result: ok. $passed passed; 0 failed;"; else echo "test result: FAILED. $passed passed; 1 failed;"; fi
+  if [ "$status" -eq 0 ]; then echo "all $passed checks have passed"; else echo "FAILED after $passed checks"; fi
   exit "$status"
 }
 trap finish EXIT

@@ -32,7 +32,7 @@ pub struct Programs {
 
 impl Programs {
     /// Finds the programs next to this test program. Builds a release if `SEEDBED_TEST_RELEASE` is not set.
-    fn find(with_guest_image: bool, upgrades: bool) -> Self {
+    fn find(with_guest_image: bool, other_releases: &[String]) -> Self {
         let own = std::env::current_exe().unwrap();
         // target/debug/deps/<test program>
         let built = own.ancestors().nth(2).unwrap().to_owned();
@@ -45,21 +45,23 @@ impl Programs {
             );
             path
         };
+        let plugin = program("kubectl-seedbed");
+        let what = if with_guest_image { "release" } else { "seed-tools" };
         Self {
-            target: built.parent().unwrap().to_owned(),
+            target: target_dir(),
             operator: program("seedbed-operator"),
-            supervisor: program("kubectl-seedbed"),
             release: std::env::var_os("SEEDBED_TEST_RELEASE")
-                .map_or_else(|| build_release(&program("kubectl-seedbed"), with_guest_image), PathBuf::from),
-            others: if upgrades { other_releases() } else { Vec::new() },
+                .map_or_else(|| provide(&plugin, what, &pinned_version("KUBERNETES")), PathBuf::from),
+            others: other_releases.iter().map(|version| provide(&plugin, "release", version)).collect(),
+            supervisor: plugin,
         }
     }
 }
 
-fn other_releases() -> Vec<PathBuf> {
-    let paths = std::env::var_os("SEEDBED_TEST_OTHERS")
-        .expect("SEEDBED_TEST_OTHERS is not set: run `make e2e-upgrade`");
-    std::env::split_paths(&paths).collect()
+/// Returns Cargo's target directory.
+pub fn target_dir() -> PathBuf {
+    // target/debug/deps/<test program>
+    std::env::current_exe().unwrap().ancestors().nth(3).unwrap().to_owned()
 }
 
 /// Returns a version that images/versions.env pins.
@@ -68,10 +70,10 @@ pub fn pinned_version(key: &str) -> String {
     versions.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap().to_owned()
 }
 
-fn build_release(plugin: &Path, with_guest_image: bool) -> PathBuf {
-    let what = if with_guest_image { "release" } else { "seed-tools" };
+/// Downloads or builds something if the cache does not have it, and returns its directory.
+fn provide(plugin: &Path, what: &str, version: &str) -> PathBuf {
     let mut provide = Command::new(plugin);
-    provide.args(["provide", what, &pinned_version("KUBERNETES")]).stderr(std::process::Stdio::inherit());
+    provide.args(["provide", what, version]).stderr(std::process::Stdio::inherit());
     let output = provide.output().unwrap();
     assert!(output.status.success(), "provide {what}: {}", output.status);
     PathBuf::from(String::from_utf8(output.stdout).unwrap().trim())
@@ -81,8 +83,8 @@ fn build_release(plugin: &Path, with_guest_image: bool) -> PathBuf {
 pub struct EnvironmentOptions {
     /// Creates the `HypervisorHost` and the `KubernetesRelease` for clusters of these machines.
     pub machines: Option<MachineType>,
-    /// Also creates the releases in `SEEDBED_TEST_OTHERS`, a list of directories separated by colons.
-    pub upgrades: bool,
+    /// The Kubernetes versions of further releases.
+    pub other_releases: &'static [String],
     /// Runs the simulator in place of libvirtd.
     pub simulated: bool,
 }
@@ -123,7 +125,7 @@ impl TestEnvironment {
             nix::unistd::geteuid().is_root(),
             "run the tests as root: they create namespaces and start libvirtd"
         );
-        let programs = Programs::find(options.machines.is_some(), options.upgrades);
+        let programs = Programs::find(options.machines.is_some(), options.other_releases);
         let root = Path::new(INSTANCES_ROOT);
         let owners = root.join(".owners");
         fs::create_dir_all(&owners).unwrap();
@@ -299,7 +301,13 @@ impl TestEnvironment {
         self.seed_cluster.command(program)
     }
 
-    pub(crate) fn stop(&self) -> Result<(), String> {
+    /// Copies the logs of the instance to a directory, which it empties first.
+    pub fn save_logs(&self, to: &Path) {
+        save_logs(self.instance(), to);
+    }
+
+    /// Deletes the instance.
+    pub fn stop(&self) -> Result<(), String> {
         delete_instance(self.instance())?;
         let owner = self.instance().root().join(".owners").join(self.instance().name());
         fs::remove_file(owner).map_err(|error| error.to_string())
@@ -334,7 +342,7 @@ pub fn run_command(command: &mut Command) -> Result<String, String> {
 }
 
 /// Copies the logs of an instance. Its deletion would delete them, too.
-pub(crate) fn save_logs(instance: &Instance, to: &Path) {
+fn save_logs(instance: &Instance, to: &Path) {
     let _ = fs::remove_dir_all(to);
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(instance.dir().join("logs")).into_iter().flatten().flatten() {

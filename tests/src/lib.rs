@@ -29,7 +29,7 @@ pub use self::{
     case::{Case, TestContext},
     environment::{
         EnvironmentOptions, OPERATOR_LOG_FILTER, Programs, TestEnvironment, client, machine_command,
-        pinned_version, run_command,
+        pinned_version, run_command, target_dir,
     },
     objects::{Condition, Objects},
     suite::{Suite, repository_root},

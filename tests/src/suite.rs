@@ -74,7 +74,7 @@ fn print_durations() {
 fn tear_down(env: &TestEnvironment, name: &str, conclusion: &Conclusion) -> bool {
     if conclusion.has_failed() {
         let logs: PathBuf = env.programs.target.join("test-logs").join(name);
-        crate::environment::save_logs(env.instance(), &logs);
+        env.save_logs(&logs);
         println!("the logs of the test environment are in {}", logs.display());
     }
     match env.stop() {
@@ -88,7 +88,7 @@ fn tear_down(env: &TestEnvironment, name: &str, conclusion: &Conclusion) -> bool
 
 impl TestEnvironment {
     /// Runs a case in its own thread, which is in the network namespace of the environment.
-    fn run_in_network<F>(&'static self, body: F) -> Result<(), String>
+    pub fn run_in_network<F>(&'static self, body: F) -> Result<(), String>
     where
         F: FnOnce(TestContext) -> std::pin::Pin<Box<dyn Future<Output = ()>>> + Send + 'static,
     {

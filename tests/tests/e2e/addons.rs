@@ -7,15 +7,16 @@ use seedbed_tests::{Objects, TestContext, run_command};
 use serde_json::json;
 
 use super::environment::{
-    CHANGE_TIMEOUT, CLUSTER, CONTROL_PLANE, child_cluster, hosts_file, machine_command, print_progress,
-    seed_objects, wait_for,
+    CHANGE_TIMEOUT, CLUSTER, CONTROL_PLANE, child_cluster, hosts_file, machine_command, make_up,
+    print_progress, seed_objects, wait_for,
 };
 use super::workloads::{SERVER, busybox_image, containers, users_kubectl};
 
-/// Waits for the add-ons. A Service must then get an address that this machine reaches, and serve a file from a volume,
+/// A Service must get an address that this machine reaches, and serve a file from a volume,
 /// also by name over HTTPS.
 pub async fn load_balancer_volume_and_ingress_work(ctx: TestContext) {
-    wait_for_addons(&ctx).await;
+    // It gives the instance a hosts file.
+    run_command(&mut make_up(&ctx)).unwrap();
     let child = child_cluster(&ctx, CLUSTER).await;
     let claim = json!({
         "kind": "PersistentVolumeClaim", "metadata": {"name": "www"},
@@ -64,7 +65,7 @@ pub async fn manifest_is_installed_and_removed(ctx: TestContext) {
     }
 }
 
-async fn wait_for_addons(ctx: &TestContext) {
+pub async fn wait_for_addons(ctx: &TestContext) {
     wait_for(ctx, CHANGE_TIMEOUT, "the add-ons are installed", async || {
         let cluster = seed_objects(ctx).get("DevCluster", CLUSTER).await;
         match condition(&cluster, "AddonsReady") {

@@ -20,8 +20,17 @@ const VALUE: &str = "upgrade";
 
 /// Writes until it is stopped.
 pub struct BackgroundWriter {
-    stop: Arc<AtomicBool>,
+    stop: StopOnDrop,
     thread: JoinHandle<Written>,
+}
+
+/// Stops the writer also if its case fails. It would otherwise keep writing during the later cases.
+struct StopOnDrop(Arc<AtomicBool>);
+
+impl Drop for StopOnDrop {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
 }
 
 #[derive(Debug, Default)]
@@ -43,11 +52,11 @@ impl BackgroundWriter {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             runtime.block_on(write(kubeconfig, prefix, timeout, &stopped))
         });
-        Self { stop, thread }
+        Self { stop: StopOnDrop(stop), thread }
     }
 
     pub fn stop(self) -> Written {
-        self.stop.store(true, Ordering::Relaxed);
+        drop(self.stop);
         self.thread.join().unwrap()
     }
 }

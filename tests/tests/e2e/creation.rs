@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::environment::{
     CLUSTER, CONTROL_PLANE, CREATION_TIMEOUT, POOL, WORKER, assert_one_job_per_attempt, child_cluster,
-    make_up, print_progress, run_in_guest, seed_objects, versions, wait_for, wait_until_ready,
+    make_up, print_progress, run_in_guest, seed_objects, wait_for, wait_until_ready,
 };
 
 /// Values of a machine that never change.
@@ -77,7 +77,7 @@ pub async fn survives_killed_operator(ctx: TestContext) {
     wait_until_ready(&ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
     wait_until_ready(&ctx, CREATION_TIMEOUT, "NodePool", POOL).await;
     up.join().unwrap().unwrap();
-    assert_eq!(objects.get("DevCluster", CLUSTER).await["status"]["version"], versions().0);
+    assert_eq!(objects.get("DevCluster", CLUSTER).await["status"]["version"], super::versions::default());
     assert_eq!(identity(&ctx, &objects, CONTROL_PLANE).await, control_plane);
     assert_eq!(identity(&ctx, &objects, WORKER).await, worker);
     for machine in [CONTROL_PLANE, WORKER] {

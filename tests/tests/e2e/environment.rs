@@ -12,9 +12,7 @@ use kube::config::Kubeconfig;
 use seedbed_seed::MachineType;
 pub use seedbed_tests::machine_command;
 use seedbed_tests::objects::{condition, describe_conditions};
-use seedbed_tests::{
-    OPERATOR_LOG_FILTER, Objects, TestContext, pinned_version, poll_until, repository_root, run_command,
-};
+use seedbed_tests::{OPERATOR_LOG_FILTER, Objects, TestContext, poll_until, repository_root, run_command};
 use serde_json::{Value, json};
 
 /// The cluster in the sample manifest.
@@ -36,20 +34,6 @@ pub fn sample_manifest() -> PathBuf {
     repository_root().join("config/samples/devcluster.yaml")
 }
 
-/// Returns true in `make test`.
-pub fn is_short() -> bool {
-    std::env::var("SEEDBED_E2E_SUITE").is_ok_and(|mode| mode == "short")
-}
-
-/// Returns the version with which the cluster is created, and the target of its upgrades. `make test` starts with a release that needs no
-/// compiler.
-pub fn versions() -> (String, String) {
-    if is_short() {
-        return (pinned_version("PREBUILT_KUBERNETES"), pinned_version("KUBERNETES"));
-    }
-    (pinned_version("KUBERNETES"), std::env::var("NEXT").unwrap_or_default())
-}
-
 /// Returns the file that gets the names of nodes and Ingresses instead of the machine's `/etc/hosts`.
 pub fn hosts_file(ctx: &TestContext) -> PathBuf {
     ctx.env.instance().dir().join("hosts")
@@ -60,7 +44,7 @@ pub fn make_up(ctx: &TestContext) -> Command {
     std::fs::File::options().create(true).append(true).open(hosts_file(ctx)).unwrap();
     let mut up = ctx.env.plugin("up");
     up.arg("--hosts-file").arg(hosts_file(ctx));
-    up.args(["--no-addons", "--release", &versions().0]).env("RUST_LOG", OPERATOR_LOG_FILTER);
+    up.args(["--no-addons", "--release", &crate::versions::default()]).env("RUST_LOG", OPERATOR_LOG_FILTER);
     up.arg("--operator-binary").arg(&ctx.env.programs.operator);
     up
 }

@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use seedbed_seed::OPERATOR_UNIT;
 use seedbed_tests::objects::{condition, describe_conditions};
-use seedbed_tests::{Objects, TestContext, pinned_version};
+use seedbed_tests::{Objects, TestContext};
 use serde_json::{Value, json};
 
 use super::background_writer::{BackgroundWriter, lost_writes};
 use super::environment::{
     CHANGE_TIMEOUT, CLUSTER, CONTROL_PLANE, CREATION_TIMEOUT, POOL, WORKER, child_cluster, print_progress,
-    run_in_guest, sample_manifest, seed_objects, versions, wait_for, wait_until_ready,
+    run_in_guest, sample_manifest, seed_objects, wait_for, wait_until_ready,
 };
-use super::high_availability;
+use super::{deletion, high_availability, versions};
 
-static OLD: LazyLock<String> = LazyLock::new(|| versions().0);
+static OLD: LazyLock<String> = LazyLock::new(versions::old);
 /// The target version of the upgrades.
-static NEW: LazyLock<String> = LazyLock::new(|| versions().1);
+static NEW: LazyLock<String> = LazyLock::new(versions::new);
 /// The timeout for an upgrade or its rollback.
 const UPGRADE_TIMEOUT: Duration = Duration::from_mins(90);
 /// The timeout of a write. An emulated API server needs long.
@@ -27,11 +27,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 /// A container image of the new version. A test deletes it, so that the upgrade must import it again.
 const KUBE_PROXY_IMAGE: &str = "registry.k8s.io/kube-proxy";
 
-/// Creates the cluster of the sample manifest.
 pub async fn old_cluster_is_ready(ctx: TestContext) {
-    ctx.env.kubectl(&["apply", "-f", sample_manifest().to_str().unwrap()]).unwrap();
-    wait_until_ready(&ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
-    wait_until_ready(&ctx, CREATION_TIMEOUT, "NodePool", POOL).await;
     assert_eq!(server_version(&child_cluster(&ctx, CLUSTER).await).await.unwrap(), OLD.as_str());
 }
 
@@ -178,12 +174,12 @@ pub async fn completes_despite_failures(ctx: TestContext) {
     assert!(shell(ctr("ls -q")).await.contains(&image), "{image} was not imported again");
     let child = assert_upgraded(&ctx).await;
     assert_no_write_lost(&child, writer).await;
+    deletion::leaves_nothing(ctx).await;
 }
 
 /// Upgrades three control planes, the second of which loses power while its API server is replaced. The others answer
 /// meanwhile.
 pub async fn three_control_planes_are_upgraded(ctx: TestContext) {
-    old_cluster_is_ready(ctx.clone()).await;
     high_availability::scale(&ctx, 3).await;
     let writer = BackgroundWriter::start(&ctx, "three", WRITE_TIMEOUT).await;
     edit_version(&ctx, NEW.as_str());
@@ -207,11 +203,12 @@ pub async fn three_control_planes_are_upgraded(ctx: TestContext) {
     let child = assert_upgraded(&ctx).await;
     assert_eq!(child.list("Node", "").await.len(), 4);
     assert_no_write_lost(&child, writer).await;
+    deletion::leaves_nothing(ctx).await;
 }
 
 /// Changes `spec.version` by two minor versions, which needs two upgrades.
 pub async fn one_edit_upgrades_two_minors(ctx: TestContext) {
-    let oldest = pinned_version("PREBUILT_KUBERNETES");
+    let oldest = versions::previous();
     let manifest = std::fs::read_to_string(sample_manifest()).unwrap();
     assert!(manifest.contains(OLD.as_str()), "{manifest}");
     ctx.env.kubectl_with_manifest(&["apply"], &manifest.replace(OLD.as_str(), oldest.as_str())).unwrap();
@@ -230,6 +227,7 @@ pub async fn one_edit_upgrades_two_minors(ctx: TestContext) {
     }
     let child = assert_upgraded(&ctx).await;
     assert_no_write_lost(&child, writer).await;
+    deletion::leaves_nothing(ctx).await;
 }
 
 /// Checks that the whole cluster runs the new version and that the upgrade left nothing. Returns the cluster's objects.

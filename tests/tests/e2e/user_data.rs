@@ -75,9 +75,10 @@ pub async fn volume_survives_changes_of_its_worker(ctx: TestContext) {
     child.delete("PersistentVolumeClaim", "data").await;
 }
 
-/// Deletes the pool of a cluster that has grown to three control planes, changes the host, and runs `make up`.
+/// Scales the control plane to three nodes, deletes the pool, changes the host, and runs `make up`.
 pub async fn up_leaves_the_sample_alone(ctx: TestContext) {
     let seed = seed_objects(&ctx);
+    super::high_availability::scale(&ctx, 3).await;
     seed.delete("NodePool", POOL).await;
     seed.wait_until_deleted(CHANGE_TIMEOUT, "NodePool", POOL).await;
     let hosting = json!({"spec": {"localRegistryHosting": {"host": "registry.example.test:5000"}}});
@@ -92,6 +93,10 @@ pub async fn up_leaves_the_sample_alone(ctx: TestContext) {
 
 /// Runs `make up` after the sample was deleted.
 pub async fn up_does_not_bring_the_sample_back(ctx: TestContext) {
+    if ctx.env.instance().is_sample_pending() {
+        run_command(&mut make_up(&ctx)).unwrap();
+        super::harness::delete_clusters(&ctx).await;
+    }
     let output = run_command(&mut make_up(&ctx)).unwrap();
     assert_eq!(seed_objects(&ctx).list("DevCluster", "").await, Vec::<Value>::new(), "{output}");
 }

@@ -1,0 +1,124 @@
+//! All end-to-end cases. Each can run alone and in any order. The order here only saves time: cases that can share a sample follow each other.
+
+use crate::harness::{Case, Leaves, Needs, Suite, Work};
+use crate::{
+    addons, creation, deletion, disks, high_availability, hypervisor, images, instances, memory,
+    network_policies, outages, pod_networks, secrets, settings, upgrades, user_data, workers, workloads,
+};
+
+/// Each entry has its suites, its name, what it needs, what it leaves, and its function.
+macro_rules! functions {
+    ($([$($suite:ident),+] $name:literal, $needs:ident, $leaves:ident => $body:path;)+) => {
+        vec![$(Case {
+            name: $name,
+            suites: &[$(Suite::$suite),+],
+            work: Work::Function { needs: Needs::$needs, leaves: Leaves::$leaves, body: |ctx| Box::pin($body(ctx)) },
+        }),+]
+    };
+}
+
+macro_rules! scripts {
+    ($([$($suite:ident),+] $name:literal => $line:literal;)+) => {
+        vec![$(Case { name: $name, suites: &[$(Suite::$suite),+], work: Work::Script($line) }),+]
+    };
+}
+
+pub fn cases() -> Vec<Case> {
+    [functions(), scripts()].concat()
+}
+
+fn functions() -> Vec<Case> {
+    functions! {
+        [Short, Containers, Emulated] "creation: continues after the operator is killed", NewInstance, AsFound => creation::survives_killed_operator;
+        [Short, Containers, Emulated] "creation: nodes are Ready and DNS is available", Sample, AsFound => creation::nodes_and_dns_are_ready;
+        [Containers, Emulated] "creation: guests accept the settings of users", Sample, AsFound => creation::guests_accept_settings;
+        [Containers, Emulated] "secrets: are in no volume, domain definition or log", Sample, AsFound => secrets::are_not_exposed;
+        [Containers, Emulated] "workloads: a Service is reachable from all nodes", Sample, AsFound => workloads::service_is_reachable;
+        [Containers, Emulated] "workloads: the user's kubectl reaches the cluster directly", Sample, AsFound => workloads::users_kubectl_reaches_the_cluster;
+        [Containers, Emulated] "workloads: pods reach all networks of your computer", Sample, AsFound => workloads::machines_networks_are_reachable;
+        [Containers, Emulated] "workloads: an ineffective NetworkPolicy is reported", Sample, AsFound => workloads::ineffective_network_policy_is_reported;
+        [Short, Containers] "add-ons: a Service gets an address, a claim a volume, and an Ingress a certificate", Addons, AsFound => addons::load_balancer_volume_and_ingress_work;
+        [Containers] "add-ons: a manifest is installed and removed", Addons, AsFound => addons::manifest_is_installed_and_removed;
+        [Containers] "outages: an isolated node comes back", Addons, AsFound => outages::isolated_node_comes_back;
+        [Short, Containers, Emulated] "images: pods run what was loaded", Sample, AsFound => images::pods_run_what_was_loaded;
+        [Short, Containers, Emulated] "images: machines only read the registry", Sample, AsFound => images::machines_only_read_the_registry;
+        [Short, Containers] "data: a volume survives changes of its worker", Addons, ChangedClusters => user_data::volume_survives_changes_of_its_worker;
+        [Containers] "images: a node that joins later gets them", Sample, AsFound => images::later_node_gets_them;
+        [Containers] "instances: do not reach each other", Sample, AsFound => instances::do_not_reach_each_other;
+        [Containers] "settings: a kubelet's serving certificate is approved", Sample, AsFound => settings::serving_certificate_is_approved;
+        [Containers] "settings: the endpoint is one name, and etcd's port is followed", Sample, AsFound => settings::endpoint_and_etcd_port_are_followed;
+        [Containers] "conditions: name disk pressure", Sample, AsFound => settings::disk_pressure_is_reported;
+        [Containers] "conditions: have the error of a crash-looping kubelet", Sample, AsFound => settings::ending_kubelet_gives_its_error;
+        [Containers, Emulated] "workers: a pool scales up and down", Sample, AsFound => workers::pool_scales_up_and_down;
+        [Containers, Emulated] "workers: a pod writes to an extra disk", Sample, AsFound => disks::pod_writes_to_raw_disk;
+        [Containers] "outages: a halted and a killed node come back", Sample, AsFound => outages::stopped_node_comes_back;
+        [Containers] "outages: the cluster comes back after a reboot of the host", Sample, AsFound => outages::cluster_survives_a_reboot_of_the_host;
+        [Emulated] "idle: the operator writes nothing for two minutes", Sample, AsFound => workers::idle_operator_writes_nothing;
+        [Containers, Emulated] "deletion: leaves nothing on the host or in the seed cluster", Sample, ChangedClusters => deletion::leaves_nothing;
+        [Emulated] "workers: a rollout survives a libvirtd outage", Sample, ChangedClusters => workers::rollout_survives_libvirtd_outage;
+        [Containers] "conditions: have the reason of a pod that they wait for", Sample, ChangedClusters => settings::waiting_pod_gives_its_reason;
+        [Containers] "control plane: three machines respond while their leader has no power", Sample, ChangedClusters => high_availability::control_plane_survives_its_leader;
+        [Containers] "control plane: three machines survive the failure of one", Sample, ChangedClusters => high_availability::control_plane_survives_a_failure;
+        [Containers] "control plane: etcd is rebuilt after it lost its quorum", Sample, ChangedClusters => high_availability::lost_quorum_is_recovered;
+        [Upgrade] "upgrade: a cluster of the old version is Ready", OldSample, AsFound => upgrades::old_cluster_is_ready;
+        [Short, Upgrade] "upgrade: is rolled back if the version is reverted during the soak", OldSample, AsFound => upgrades::reverted_version_rolls_back;
+        [Short, Upgrade] "upgrade: completes despite a killed operator and a power cut", OldSample, ChangedClusters => upgrades::completes_despite_failures;
+        [Upgrade] "upgrade: can be canceled while the API server is down", OldAddons, AsFound => upgrades::can_be_cancelled_without_api_server;
+        [Upgrade] "upgrade: a failure after the commit restores the etcd backup", OldAddons, ChangedClusters => upgrades::late_failure_restores_snapshot;
+        [Upgrade] "upgrade: a damaged etcd backup reverts the disk instead", OldAddons, ChangedClusters => upgrades::damaged_snapshot_reverts_disk;
+        [Upgrade] "upgrade: three control plane nodes respond while one is replaced", OldAddons, ChangedClusters => upgrades::three_control_planes_are_upgraded;
+        [Upgrade] "upgrade: one edit upgrades two minor versions", ThreeReleases, ChangedClusters => upgrades::one_edit_upgrades_two_minors;
+        [Short] "data: `up` does not bring the deleted sample back", Instance, AsFound => user_data::up_does_not_bring_the_sample_back;
+        [Short, Containers, Emulated] "hypervisor: passes the conformance suite", Instance, AsFound => hypervisor::passes_conformance_suite;
+        [Containers] "hypervisor: passes the conformance suite with virtual machines", Instance, AsFound => hypervisor::virtual_machines_pass_conformance_suite;
+        [Containers, Emulated] "guest: runs jobs and survives a power cut", Instance, AsFound => hypervisor::runs_guest_jobs;
+        [Containers] "guest: runs jobs on an emulated virtual machine", Instance, AsFound => hypervisor::runs_emulated_guest_jobs;
+        [Containers] "guest: libvirt survives interrupted calls of the agent", Instance, AsFound => hypervisor::survives_interrupted_agent_calls;
+        [Containers] "conditions: have the error of a crash-looping API server", Instance, AsFound => settings::ending_api_server_gives_its_error;
+        [Containers] "memory: does not depend on what a cluster stores", Instance, AsFound => memory::large_objects_do_not_count;
+        [Containers] "pod networks: Flannel connects the nodes, and its failure is reported", Instance, ChangedInstance => pod_networks::flannel_connects_nodes;
+        [Containers, Emulated] "network policies: are enforced, or the cluster says why not", Instance, AsFound => network_policies::are_enforced;
+        [Containers] "data: `up` leaves the changed sample alone", Sample, ChangedInstance => user_data::up_leaves_the_sample_alone;
+        [Emulated] "deletion: a retained cluster keeps running", Instance, ChangedInstance => deletion::retained_cluster_keeps_running;
+    }
+}
+
+fn scripts() -> Vec<Case> {
+    scripts! {
+        [Short] "manifests: work with your own Argo CD and Prometheus" => "manifests";
+        [Containers] "docs: the quick start works" => "quick-start";
+        [Tutorial] "docs: the tutorial prints what its page shows" => "tutorial";
+        [Commands] "commands: manage clusters, nodes, ports and upgrades" => "commands";
+        [Commands] "commands: explain everyday mistakes" => "mishaps";
+        [Commands] "access: pods reach mounts, host aliases and peers" => "access";
+        [Emulated] "access: virtual machines have mounts, NFS and AppArmor" => "access --emulated";
+        [Short] "snapshots: a restore and a clone have the saved data" => "snapshots";
+        [Snapshots] "snapshots: work with Ingresses, exports and three control plane nodes" => "snapshots --all";
+        [Emulated] "snapshots: work on virtual machines" => "snapshots --emulated";
+        [Snapshots] "data loss: mounted directories" => "data-loss mounts";
+        [Snapshots] "data loss: a lost control plane node" => "data-loss lost";
+        [Snapshots] "data loss: stopped processes" => "data-loss processes";
+        [Snapshots] "data loss: a full disk" => "data-loss disk";
+        [Snapshots] "data loss: expired certificates" => "data-loss certificates";
+        [Snapshots] "data loss: a committed upgrade" => "data-loss upgrade";
+        [Snapshots] "data loss: a deletion during an upgrade" => "data-loss halfway";
+        [Snapshots] "data loss: a storage pool without reflinks" => "data-loss copies";
+        [Upgrade] "settings: a change is applied, and a wrong one is rolled back" => "settings short";
+        [Upgrade] "settings: three control plane nodes lose no write" => "settings three";
+        [Upgrade] "settings: each field has its effect" => "settings fields";
+        [Upgrade] "settings: change together with the version" => "settings version";
+        [Upgrade] "settings: certificates are renewed" => "settings certificates";
+        [Team] "GitOps: Argo CD and Prometheus follow a cluster through its life" => "gitops --all";
+        [Team] "GitOps: mistakes in the repository delete nothing" => "gitops-repository";
+        [Team] "GitOps: a cluster returns after each of four mistakes" => "gitops --slips";
+        [Team] "charts: an operator in a cluster manages two remote hosts" => "chart";
+        [Install] "install: the Debian package" => "install/run package";
+        [Install] "install: the tarball" => "install/run tarball";
+        [Install] "install: cargo install" => "install/run cargo";
+        [Fresh] "fresh Debian: a checkout" => "fresh/run checkout";
+        [Fresh] "fresh Debian: cargo install" => "fresh/run cargo";
+        [Fresh] "fresh Debian: the Debian package" => "fresh/run package";
+        [Takeover] "takeover: from 0.1.0" => "takeover 0.1.0";
+        [Takeover] "takeover: from 0.2.0" => "takeover 0.2.0";
+    }
+}

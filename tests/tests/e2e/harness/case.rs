@@ -1,0 +1,97 @@
+//! What a case declares: its suites, what it needs, and what it leaves behind.
+
+use std::pin::Pin;
+
+use seedbed_tests::TestContext;
+use strum::{Display, EnumString};
+
+/// A group of cases that one make command runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString)]
+#[strum(serialize_all = "lowercase")]
+pub enum Suite {
+    /// `make test`.
+    Short,
+    /// `make e2e-upgrade`, whose upgrades end at the version in `NEXT`.
+    Upgrade,
+    /// The only suite whose instance has emulated virtual machines.
+    Emulated,
+    Containers,
+    Tutorial,
+    Commands,
+    Snapshots,
+    Team,
+    Install,
+    Fresh,
+    Takeover,
+}
+
+/// What exists when the body of a case starts. There are no other clusters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display)]
+pub enum Needs {
+    #[strum(to_string = "an instance that has never had a cluster")]
+    NewInstance,
+    #[strum(to_string = "an instance")]
+    Instance,
+    #[strum(to_string = "an instance with three releases")]
+    ThreeReleases,
+    /// The sample is Ready. It can have add-ons, which the case must not rely on.
+    #[strum(to_string = "the sample")]
+    Sample,
+    #[strum(to_string = "the sample with add-ons")]
+    Addons,
+    /// Like [`Self::Sample`], at the version from which upgrades start.
+    #[strum(to_string = "an older sample")]
+    OldSample,
+    #[strum(to_string = "an older sample with add-ons")]
+    OldAddons,
+}
+
+impl Needs {
+    /// Returns true if the instance needs the releases of an upgrade.
+    pub fn upgrades(self) -> bool {
+        matches!(self, Self::ThreeReleases | Self::OldSample | Self::OldAddons)
+    }
+}
+
+/// What a case that has passed leaves for the next one. After a failure, nothing is used again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Leaves {
+    /// The sample has the spec from its file, and the case has undone everything outside of the sample's namespace `default`.
+    AsFound,
+    /// The next case needs a new sample.
+    ChangedClusters,
+    /// The next case needs a new instance.
+    ChangedInstance,
+}
+
+pub type Body = fn(TestContext) -> Pin<Box<dyn Future<Output = ()>>>;
+
+#[derive(Clone, Copy)]
+pub enum Work {
+    /// A function that runs in the instance of the harness.
+    Function { needs: Needs, leaves: Leaves, body: Body },
+    /// A script in `tests` with its arguments, separated by spaces. It starts and removes its own instances.
+    Script(&'static str),
+}
+
+#[derive(Clone, Copy)]
+pub struct Case {
+    pub name: &'static str,
+    pub suites: &'static [Suite],
+    pub work: Work,
+}
+
+impl Case {
+    pub fn needs(&self) -> Option<Needs> {
+        match self.work {
+            Work::Function { needs, .. } => Some(needs),
+            Work::Script(_) => None,
+        }
+    }
+
+    /// Returns the name of the directory for the files that a failure leaves.
+    pub fn directory_name(&self) -> String {
+        let words = self.name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+        words.collect::<Vec<_>>().join("-").to_lowercase()
+    }
+}
