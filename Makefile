@@ -23,15 +23,15 @@ help: ## Show this list
 	@awk -F ':.*## ' '/^##@ / {printf "\n%s:\n", substr($$0, 5)} \
 	  /^[a-z0-9-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-# hack/install takes a second, so it runs only if one of these tests fails.
+# scripts/install takes a second, so it runs only if one of these tests fails.
 HAS_COMPILERS := command -v cargo >/dev/null && [[ $$(cc -print-file-name=Scrt1.o 2>/dev/null) = /* ]]
 HAS_HEADERS := pkg-config --atleast-version=10 libvirt 2>/dev/null
-INSTALL = $(HAS_COMPILERS) && $(HAS_HEADERS) || hack/install --build-only
+INSTALL = $(HAS_COMPILERS) && $(HAS_HEADERS) || scripts/install --build-only
 
 # For the targets that compile only crates without libvirt.
 .PHONY: compilers
 compilers:
-	@$(HAS_COMPILERS) || hack/install --build-only
+	@$(HAS_COMPILERS) || scripts/install --build-only
 
 .PHONY: build-packages
 build-packages:
@@ -41,14 +41,14 @@ build-packages:
 HAS_RUN = $(wildcard $(SEEDBED) $(or $(SEEDBED_STATE),/var/lib/seedbed)/$(INSTANCE))
 FIRST_MACHINES = $(if $(filter none,$(or $(LIBVIRT),$(SEEDBED_LIBVIRT))),none,$(or $(MACHINES),$(SEEDBED_MACHINES),any))
 ifeq ($(HAS_RUN),)
-up: INSTALL = hack/install --sudo --machines $(FIRST_MACHINES) $(if $(PACK)$(SEEDBED_PACK),--no-images)
+up: INSTALL = scripts/install --sudo --machines $(FIRST_MACHINES) $(if $(PACK)$(SEEDBED_PACK),--no-images)
 endif
 
-# Builds the kubectl plugin, which installs and builds everything else. hack/build compiles the dependencies of the whole workspace,
+# Builds the kubectl plugin, which installs and builds everything else. scripts/build compiles the dependencies of the whole workspace,
 # so it needs libvirt's headers.
 .PHONY: cli
 cli: build-packages
-	@$(ON_INTERRUPT); hack/build kubectl-seedbed >/dev/null
+	@$(ON_INTERRUPT); scripts/build kubectl-seedbed >/dev/null
 
 ##@ Use Seedbed
 
@@ -87,7 +87,7 @@ status: cli ## Show the running processes and the state of the clusters
 
 .PHONY: clean-cache
 clean-cache: ## Delete the cache of downloaded and built binaries and images
-	@hack/clean-cache
+	@scripts/clean-cache
 
 .PHONY: dist
 dist: ## Build the .deb, the tarball and the packed release in target/dist (DIST_URL=where you will publish them)

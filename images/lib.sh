@@ -14,7 +14,7 @@ export PATH=$PATH:/usr/sbin:/sbin
 
 images_dir=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 cache=${SEEDBED_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/seedbed}
-# This file marks a folder as a Seedbed cache. hack/clean-cache deletes no folder without it.
+# This file marks a folder as a Seedbed cache. scripts/clean-cache deletes no folder without it.
 cache_marker=.seedbed-cache
 # When the outermost script started, in seconds since the epoch. Progress lines show the time since then.
 export SEEDBED_STARTED=${SEEDBED_STARTED:-$EPOCHSECONDS}
@@ -99,7 +99,7 @@ require_commands() {
     case $command in
       go) fail "the command go is not on the PATH: install Go from https://go.dev/dl/" ;;
       cargo) fail "the command cargo is not on the PATH: install Rust from https://rustup.rs" ;;
-      *) fail "the command $command is not on the PATH: \`kubectl seedbed doctor\` or hack/install names its package" ;;
+      *) fail "the command $command is not on the PATH: \`kubectl seedbed doctor\` or scripts/install names its package" ;;
     esac
   done
 }
@@ -107,7 +107,7 @@ require_commands() {
 # provide WHAT [ARGUMENT...]: gets a release, programs, images or a chart, and prints the folder; `provide --help` lists them. For scripts
 # that people start, because kubectl-seedbed passes its folders to the scripts that it runs. SEEDBED_PLUGIN names one that is built already.
 provide() {
-  local plugin=${SEEDBED_PLUGIN:-} build=$images_dir/../hack/build
+  local plugin=${SEEDBED_PLUGIN:-} build=$images_dir/../scripts/build
   if [ -z "$plugin" ] && [ -x "$build" ]; then plugin=$("$build" kubectl-seedbed); fi
   "${plugin:-kubectl-seedbed}" provide "$@"
 }
@@ -252,7 +252,7 @@ build_entry() (
   builder=$2
   final=$cache/$entry_name
   shift 2
-  # All builds share this lock. hack/clean-cache needs it exclusively.
+  # All builds share this lock. scripts/clean-cache needs it exclusively.
   exec {users}<"$cache/$cache_marker"
   flock --shared "$users"
   sweep_unfinished

@@ -16,7 +16,7 @@ use crate::{
     session::{POLL_INTERVAL, Session},
 };
 
-/// This file marks a folder as a cache. Builds share a lock on it, which `hack/clean-cache` needs alone.
+/// This file marks a folder as a cache. Builds share a lock on it, which `scripts/clean-cache` needs alone.
 const MARKER: &str = ".seedbed-cache";
 
 /// A folder in the cache. It is built elsewhere and then renamed, so it is complete if it exists.

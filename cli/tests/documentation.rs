@@ -133,7 +133,7 @@ fn source_files_that_pages_name_exist() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     for (file, page) in pages() {
         let code = prose(&page).flat_map(|line| line.split('`').skip(1).step_by(2));
-        let tops = ["operator/", "seed/src", "cli/", "crds/", "simulator/", "hack/"];
+        let tops = ["operator/", "seed/src", "cli/", "crds/", "simulator/", "hack/", "scripts/"];
         for path in
             code.filter(|code| tops.iter().any(|top| code.starts_with(top)) && !code.contains([' ', '*']))
         {

@@ -1,7 +1,7 @@
 //! Finds the programs that Seedbed needs and this machine lacks. On Debian and Ubuntu, it installs them. Elsewhere, it names the command
 //! that does.
 //!
-//! The crate uses only the standard library, because `hack/install` compiles it with `rustc` alone before anything else is built.
+//! The crate uses only the standard library, because `scripts/install` compiles it with `rustc` alone before anything else is built.
 
 mod advice;
 mod apt;
@@ -40,7 +40,7 @@ pub fn install(needs: &Needs, report: &mut dyn FnMut(&str)) -> Result<(), Error>
     install_scope(Scope::Seedbed(*needs), report)
 }
 
-/// Does what the options of `hack/install` ask for, and returns the state afterwards.
+/// Does what the options of `scripts/install` ask for, and returns the state afterwards.
 pub fn run(options: Options, report: &mut dyn FnMut(&str)) -> Result<Finding, Error> {
     if options.only_checks {
         return check_scope(options.scope);

@@ -1,4 +1,4 @@
-//! The program that `hack/install` runs. That script describes the options.
+//! The program that `scripts/install` runs. That script describes the options.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the output is for the user")]
 
 use std::{env, process::ExitCode};

@@ -1,4 +1,4 @@
-//! The options of `hack/install`.
+//! The options of `scripts/install`.
 
 use crate::{
     error::Error,

@@ -1,11 +1,11 @@
-//! `hack/install`, which provides what compiles this crate.
+//! `scripts/install`, which provides what compiles this crate.
 
 use std::{fs, path::Path, process::Command};
 
 use crate::host::{CHECKOUT, Host, outcome};
 
 fn install(host: &Host, options: &str) -> (i32, String) {
-    outcome(&mut host.command(Path::new(CHECKOUT).join("hack/install"), options))
+    outcome(&mut host.command(Path::new(CHECKOUT).join("scripts/install"), options))
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn options_and_exit_codes_pass_through() {
 #[test]
 fn rustc_alone_compiles_the_program() {
     let host = Host::new("debian");
-    let mut command = Command::new(Path::new(CHECKOUT).join("hack/install"));
+    let mut command = Command::new(Path::new(CHECKOUT).join("scripts/install"));
     command.args(["--check", "--build-only"]).env("CARGO_TARGET_DIR", host.path("target"));
     let (code, text) = outcome(command.env("SEEDBED_HOST_ROOT", host.path("")));
     assert!(code == 0 || text.contains("is missing libvirt's headers"), "{text}");

@@ -60,6 +60,6 @@ fn every_target_that_compiles_checks_first() {
                    bench-upgrade bench-snapshot bench-scale";
     for target in targets.split(' ') {
         let (_, commands) = outcome(&mut host.command(host.path("bin/make"), &format!("--dry-run {target}")));
-        assert!(commands.lines().next().unwrap().contains("hack/install"), "{target}: {commands}");
+        assert!(commands.lines().next().unwrap().contains("scripts/install"), "{target}: {commands}");
     }
 }

@@ -139,7 +139,11 @@ impl Request<'_> {
     /// Returns the checkout that `make up` names, or that cargo has built this program in.
     fn checkout(&self) -> Option<PathBuf> {
         let above = || {
-            self.plugin.ancestors().nth(3).filter(|dir| dir.join("hack/build").is_file()).map(Path::to_owned)
+            self.plugin
+                .ancestors()
+                .nth(3)
+                .filter(|dir| dir.join("images/versions.env").is_file())
+                .map(Path::to_owned)
         };
         env::var_os("SEEDBED_CHECKOUT").map(PathBuf::from).or_else(above)
     }
