@@ -54,10 +54,10 @@ pub(crate) fn as_owner(session: &Session<'_>, program: impl AsRef<OsStr>) -> Com
     command
 }
 
-/// Runs a script of `images/` that compiles, and returns the folder with its result.
+/// Runs a script of `images/from-source/`, and returns the folder with its result.
 pub(crate) fn compile(session: &Session<'_>, name: &str, arguments: &[impl AsRef<OsStr>]) -> Result<PathBuf> {
-    let mut command = as_owner(session, session.settings.scripts.join(name));
-    run_script(session, &format!("images/{name}"), command.args(arguments))
+    let mut command = as_owner(session, session.settings.scripts.join("from-source").join(name));
+    run_script(session, &format!("images/from-source/{name}"), command.args(arguments))
 }
 
 /// Runs a script of `images/` that may need root, and returns the folder with its result.

@@ -184,7 +184,10 @@ impl Program {
                 // The key of the build leaves out the temporary folder of the scripts only if that is its real path.
                 let scripts = &session.settings.scripts;
                 let scripts = scripts.canonicalize().map_err(Error::file("find", scripts))?;
-                go_build("github.com/coredns/coredns", &[scripts.join("coredns.go").display().to_string()])
+                go_build(
+                    "github.com/coredns/coredns",
+                    &[scripts.join("from-source/coredns.go").display().to_string()],
+                )
             }
             Self::Helm => {
                 go_build(&format!("helm.sh/helm/{major}"), &[format!("helm.sh/helm/{major}/cmd/helm")])

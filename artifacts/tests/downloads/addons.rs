@@ -27,7 +27,7 @@ pub(crate) fn cache_charts(sandbox: &Sandbox, is_wanted: impl Fn(&str) -> bool) 
 fn with_programs() -> Sandbox {
     let sandbox = Sandbox::with_go();
     sandbox.stand_in("scripts/addon-installer", BUILDS);
-    sandbox.stand_in("scripts/go-source", "exit 1");
+    sandbox.stand_in("scripts/from-source/go-source", "exit 1");
     sandbox.cache("sources/kubernetes-v1.2.3", "source\n");
     sandbox.cache(&format!("sources/helm-{}", pinned("HELM").unwrap()), "source\n");
     sandbox
@@ -60,7 +60,7 @@ fn chart_from_a_go_module_is_checked_too() {
     for name in ["a-crd.yaml", "kustomization.yaml"] {
         sandbox.write(&format!("module/manifests/crds/{name}"), "");
     }
-    sandbox.stand_in("scripts/go-source", "echo $root/module");
+    sandbox.stand_in("scripts/from-source/go-source", "echo $root/module");
     let list = format!("{}  ./a-crd.yaml\n", sha256(b""));
     let error = sandbox.run(|session| chart(session, "argocd-crds")).unwrap_err();
     assert_says(error, &format!("found the digest {}", sha256(list.as_bytes())));

@@ -96,14 +96,14 @@ fn unpacked_file_is_reused() {
     assert_eq!(sandbox.run(|session| unpack(session, file.to_str().unwrap())).unwrap().version, VERSION);
 }
 
-/// `images/go-build` names its entries after its arguments, and other names would mean 15 minutes of compiling.
+/// `images/from-source/go-build` names its entries after its arguments, and other names would mean 15 minutes of compiling.
 #[test]
 fn builds_get_the_same_arguments() {
     let sandbox = Sandbox::new();
     // The program's temporary folder can be below a link.
     fs::rename(sandbox.path("scripts"), sandbox.path("real")).unwrap();
     std::os::unix::fs::symlink("real", sandbox.path("scripts")).unwrap();
-    sandbox.stand_in("scripts/go-build", BUILDS);
+    sandbox.stand_in("scripts/from-source/go-build", BUILDS);
     for name in ["kubernetes", "containerd", "coredns"] {
         sandbox.cache(&format!("sources/{name}-{VERSION}"), "source\n");
     }
@@ -129,7 +129,7 @@ fn builds_get_the_same_arguments() {
             commands(containerd, "containerd containerd-shim-runc-v2 ctr")
         ),
         format!(
-            "github.com/coredns/coredns v1.2.3 {}/coredns.go",
+            "github.com/coredns/coredns v1.2.3 {}/from-source/coredns.go",
             sandbox.path("real").canonicalize().unwrap().display()
         ),
     ];

@@ -61,7 +61,10 @@ fn failure_stops_a_download_however_it_waits() {
 #[test]
 fn failure_stops_a_script_with_its_children() {
     let sandbox = Sandbox::with_go();
-    sandbox.stand_in("scripts/go-build", "sleep 60 & echo $! >$root/draft; mv $root/draft $root/pid; wait");
+    sandbox.stand_in(
+        "scripts/from-source/go-build",
+        "sleep 60 & echo $! >$root/draft; mv $root/draft $root/pid; wait",
+    );
     assert_cancelled(&sandbox, || sandbox.path("pid").exists());
     let status = format!("/proc/{}/status", fs::read_to_string(sandbox.path("pid")).unwrap().trim());
     wait_until("the child has ended", || {
@@ -73,8 +76,8 @@ fn failure_stops_a_script_with_its_children() {
 fn script_reports_its_progress_and_its_failure() {
     let sandbox = Sandbox::with_go();
     let report = r"printf '\036step\037begun\n\036state\037coredns\0373 packages\nwarning\n' >&2";
-    sandbox.stand_in("scripts/go-build", &format!("{report}\n[ $call -gt 1 ]\n{BUILDS}"));
-    assert_says(sandbox.run(coredns).unwrap_err(), "images/go-build failed");
+    sandbox.stand_in("scripts/from-source/go-build", &format!("{report}\n[ $call -gt 1 ]\n{BUILDS}"));
+    assert_says(sandbox.run(coredns).unwrap_err(), "images/from-source/go-build failed");
     assert_eq!(sandbox.choice("coredns-v1.2.3"), "");
     assert!(sandbox.screen.steps().ends_with("\nbegun"));
     assert_says(sandbox.screen.all(), "coredns: Text(\"3 packages\")\nwarning");

@@ -107,10 +107,10 @@ impl Sandbox {
             // Another user may not be able to enter TMPDIR, and the headers of archives need short paths.
             dir: TempDir::new_in("/tmp").unwrap(),
         };
-        for folder in ["bin", "scripts"] {
+        for folder in ["bin", "scripts", "scripts/from-source"] {
             fs::create_dir(sandbox.path(folder)).unwrap();
         }
-        for folder in ["", "bin", "scripts"] {
+        for folder in ["", "bin", "scripts", "scripts/from-source"] {
             fs::set_permissions(sandbox.path(folder), Permissions::from_mode(0o755)).unwrap();
         }
         for name in ["stat", "zstd"] {
@@ -129,7 +129,7 @@ impl Sandbox {
     pub(crate) fn with_go() -> Self {
         let sandbox = Self::new();
         sandbox.write("bin/go", "");
-        for script in ["go-build", "addon-build", "kube-proxy-base"] {
+        for script in ["from-source/go-build", "from-source/addon-build", "kube-proxy-base"] {
             sandbox.stand_in(&format!("scripts/{script}"), BUILDS);
         }
         sandbox

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Functions for the scripts that build from source with Go.
 # shellcheck source=images/lib.sh
-. "$(dirname "$(realpath "${BASH_SOURCE[0]}")")/lib.sh"
+. "$(dirname "$(realpath "${BASH_SOURCE[0]}")")/../lib.sh"
 
 # use_own_go_settings: makes the results of Go independent of the user's environment.
 use_own_go_settings() {
