@@ -87,8 +87,15 @@ fn examples_configure_the_kernel_with_files() {
 
 fn pages() -> Vec<(PathBuf, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let all =
-        ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "images/README.md", "scripts/README.md", "docs"];
+    let all = [
+        "README.md",
+        "CHANGELOG.md",
+        "CONTRIBUTING.md",
+        "images/README.md",
+        "scripts/README.md",
+        "tests/README.md",
+        "docs",
+    ];
     let files = all.iter().flat_map(|path| read(root.join(path)));
     files.filter(|(path, _)| path.extension().is_some_and(|extension| extension == "md")).collect()
 }
