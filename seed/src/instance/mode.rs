@@ -1,14 +1,14 @@
 //! The choice of libvirt for an instance.
 
-use std::{fmt, str::FromStr};
-
 use serde::{Deserialize, Serialize};
+use strum::{Display, EnumString};
 
-use crate::error::{Error, Result};
+use crate::error::Error;
 
 /// The libvirt that an instance uses.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Display, EnumString)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase", parse_err_ty = Error, parse_err_fn = invalid_mode)]
 pub enum LibvirtMode {
     /// The libvirt of this machine. Seed and operator listen on the machine's loopback interface.
     System,
@@ -21,27 +21,8 @@ pub enum LibvirtMode {
     None,
 }
 
-impl fmt::Display for LibvirtMode {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::System => "system",
-            Self::Namespace => "namespace",
-            Self::None => "none",
-        })
-    }
-}
-
-impl FromStr for LibvirtMode {
-    type Err = Error;
-
-    fn from_str(text: &str) -> Result<Self> {
-        match text {
-            "system" => Ok(Self::System),
-            "namespace" => Ok(Self::Namespace),
-            "none" => Ok(Self::None),
-            _ => Err(Error::message(format!(
-                "invalid libvirt mode \"{text}\" (--libvirt or SEEDBED_LIBVIRT): expected `system`, `namespace` or `none`"
-            ))),
-        }
-    }
+fn invalid_mode(text: &str) -> Error {
+    Error::message(format!(
+        "invalid libvirt mode \"{text}\" (--libvirt or SEEDBED_LIBVIRT): expected `system`, `namespace` or `none`"
+    ))
 }
