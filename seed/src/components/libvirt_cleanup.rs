@@ -6,7 +6,7 @@
 use crate::{
     components::libvirt::{pool_dir, virsh, virsh_list},
     error::Result,
-    instance::{Instance, Settings, kubectl::Kubectl, machines::MachineType},
+    instance::{Instance, Settings, kubectl::Kubectl},
     system::files,
 };
 
@@ -57,16 +57,12 @@ pub(crate) fn stop_machines(instance: &Instance, settings: &Settings) -> Result<
 }
 
 fn stop_machine(instance: &Instance, settings: &Settings, domain: &str) -> Result<()> {
-    if has_containers(settings) {
+    if settings.has_containers() {
         // With AppArmor, `destroy` alone would leave the processes of pods. This fails if process 1 has already ended.
         let kill = ["send-process-signal", domain, "1", "kill"];
         let _ = virsh(instance, settings, "kill a machine of this instance", &kill);
     }
     virsh(instance, settings, "stop a domain of this instance", &["destroy", domain]).map(drop)
-}
-
-pub(crate) fn has_containers(settings: &Settings) -> bool {
-    settings.libvirt_uri() == MachineType::Container.uri()
 }
 
 /// Removes domains, networks, volumes and the pool. Returns what was removed. The caller has to make sure that
@@ -83,7 +79,7 @@ pub(crate) fn remove(instance: &Instance, settings: &Settings) -> Result<Vec<Str
             stop_machine(instance, settings, &domain)?;
         }
         // The LXC driver supports none of these flags.
-        let flags: &[&str] = if has_containers(settings) {
+        let flags: &[&str] = if settings.has_containers() {
             &[]
         } else {
             &["--managed-save", "--snapshots-metadata", "--checkpoints-metadata", "--nvram"]

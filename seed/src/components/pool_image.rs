@@ -20,7 +20,7 @@ use nix::{
 };
 
 use crate::{
-    components::{libvirt::pool_dir, libvirt_cleanup::has_containers},
+    components::libvirt::pool_dir,
     error::{Error, Result},
     instance::{Instance, LibvirtMode, Settings, namespace::is_mount_point},
     system::{command, files, host},
@@ -47,7 +47,7 @@ pub(crate) fn create(instance: &Instance, settings: &Settings) -> Result<Option<
     let is_new = !instance.path("libvirt").exists() && !image(instance).exists();
     if !is_new
         || settings.mode != LibvirtMode::Namespace
-        || !has_containers(settings)
+        || !settings.has_containers()
         || has_reflinks(instance)?
     {
         return Ok(None);

@@ -8,7 +8,7 @@ use std::{
 use crate::{
     components::{
         libvirt::{virsh, virsh_list},
-        libvirt_cleanup::{domains_in_pool, has_containers},
+        libvirt_cleanup::domains_in_pool,
     },
     error::Result,
     instance::{Instance, LibvirtMode, Settings},
@@ -59,7 +59,7 @@ pub(crate) fn shut_down(
 
 fn request(instance: &Instance, settings: &Settings, domain: &str) -> Result<String> {
     // With this signal, systemd powers off. libvirt's own request reaches only other init systems.
-    let arguments = if has_containers(settings) {
+    let arguments = if settings.has_containers() {
         vec!["send-process-signal", domain, "1", "rt6"]
     } else {
         vec!["shutdown", domain]

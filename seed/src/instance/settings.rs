@@ -52,6 +52,11 @@ impl Settings {
         type_.unwrap_or(MachineType::Kvm).uri()
     }
 
+    /// Returns true if the machines of the instance's clusters are container machines.
+    pub(crate) fn has_containers(&self) -> bool {
+        self.machines.as_ref().is_some_and(|machines| machines.type_ == MachineType::Container)
+    }
+
     /// Returns the loopback port of the seed's kube-apiserver.
     pub fn api_port(&self) -> u16 {
         self.port(0)

@@ -4,11 +4,7 @@ use crate::{
     components::{argocd, control_plane, libvirt, pool_image, registry},
     error::Result,
     instance::{
-        Instance, LibvirtMode, Settings,
-        kubectl::Kubectl,
-        machines::{self, MachineType},
-        namespace::Namespaces,
-        programs,
+        Instance, LibvirtMode, Settings, kubectl::Kubectl, machines, namespace::Namespaces, programs,
     },
     network::firewall,
     progress::{Outcome, ProgressReporter},
@@ -46,7 +42,7 @@ impl Instance {
             Namespaces::new(self).create()?;
         }
         if settings.mode != LibvirtMode::None {
-            if settings.libvirt_uri() == MachineType::Container.uri() {
+            if settings.has_containers() {
                 machines::load_modules()?;
             }
             registry::add_address(self, settings)?;

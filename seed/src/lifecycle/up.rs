@@ -258,7 +258,7 @@ impl UpRun<'_> {
 
     /// Starts libvirt and the control plane in parallel, and waits for libvirt.
     fn libvirt(&mut self) -> Result<Outcome> {
-        if self.settings.libvirt_uri() == MachineType::Container.uri() {
+        if self.settings.has_containers() {
             machines::load_modules()?;
         }
         let mut units = control_plane::units(self.instance, self.settings, &self.bin_dir)?.to_vec();
