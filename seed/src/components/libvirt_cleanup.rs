@@ -12,7 +12,7 @@ use crate::{
 
 /// The XML namespace of the metadata with the owner. The operator removes this metadata from retained machines,
 /// which may keep some of another namespace.
-const OWNER: &str = "https://seedbed.dev/libvirt/v1";
+pub(crate) const OWNER: &str = "https://seedbed.dev/libvirt/v1";
 
 /// The file with the UID by which the operator names its seed cluster in metadata. `down` needs it when the seed no longer runs.
 const SEED_UID_FILE: &str = "seed-uid.json";
