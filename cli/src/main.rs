@@ -5,6 +5,7 @@ mod blueprint;
 mod bundled;
 mod commands;
 mod console;
+mod daemons;
 mod error;
 mod interrupt;
 mod notation;

@@ -2,7 +2,6 @@
 
 mod addon;
 mod approve;
-mod changes;
 mod check;
 mod cluster;
 mod completion;
@@ -13,12 +12,8 @@ mod gitops;
 mod host;
 mod image;
 mod node;
-mod probe;
 mod provide;
-mod publish_names;
-mod publish_ports;
 mod release;
-mod serve_registry;
 mod shell;
 mod snapshot;
 mod status;
@@ -37,6 +32,7 @@ use seedbed_seed::Publisher;
 use crate::{
     args::{AddonCommand, Cli, Command, GitOpsCommand, HostCommand},
     console::Console,
+    daemons::{probe, publish_names, publish_ports, serve_registry},
     error::Error,
     privileges::become_root,
     seed_cluster::SeedCluster,

@@ -93,13 +93,13 @@ impl Report {
 }
 
 /// Returns a line for each port of the cluster.
-pub(super) fn describe(cluster: &DevCluster, has_instance: bool) -> Vec<String> {
+pub(crate) fn describe(cluster: &DevCluster, has_instance: bool) -> Vec<String> {
     let condition = format!(" while `kubectl seedbed cluster forward {}` runs", cluster.name_any());
     Report::recorded(cluster).lines(&cluster.spec.ports, if has_instance { "" } else { &condition })
 }
 
 /// Runs until the supervisor stops it.
-pub(super) async fn publish_ports(instance: &Instance, console: &Console) -> Result<(), Error> {
+pub(crate) async fn publish_ports(instance: &Instance, console: &Console) -> Result<(), Error> {
     let (seed, mut ports) = (SeedCluster::of_instance(instance)?, Ports::default());
     loop {
         let (mut changes, mut has_ports) = (Changes::default(), true);
@@ -121,7 +121,7 @@ pub(super) async fn publish_ports(instance: &Instance, console: &Console) -> Res
 }
 
 /// Runs until the user interrupts it, or the cluster is deleted.
-pub(super) async fn forward(seed: &SeedCluster, name: &str, console: &Console) -> Result<(), Error> {
+pub(crate) async fn forward(seed: &SeedCluster, name: &str, console: &Console) -> Result<(), Error> {
     let (cluster, seed) = (seed.get::<DevCluster>(name).await?, seed.in_own_namespace());
     if seed.instance.is_some() {
         console.print_step("unchanged", "an instance publishes the ports of its clusters automatically");

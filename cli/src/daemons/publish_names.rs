@@ -28,7 +28,7 @@ const CHILD_TIMEOUT: Duration = Duration::from_secs(10);
 type Names = BTreeMap<String, Ipv4Addr>;
 
 /// Runs until the supervisor stops it.
-pub(super) async fn publish_names(instance: &Instance, console: &Console) -> Result<(), Error> {
+pub(crate) async fn publish_names(instance: &Instance, console: &Console) -> Result<(), Error> {
     let seed = SeedCluster::of_instance(instance)?;
     let mut routes: BTreeMap<Key, Names> = BTreeMap::new();
     loop {

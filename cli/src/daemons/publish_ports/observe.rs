@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::targets::{self, Target, Targets, request};
-use crate::commands::changes::Changes;
+use crate::daemons::changes::Changes;
 
 /// The `ConfigMap` in `kube-system` with the holder of each port.
 const HOLDERS: &str = "seedbed-published-ports";

@@ -8,7 +8,7 @@ use tokio::net::UnixListener;
 use crate::{console::Console, error::Error};
 
 /// Accepts and closes connections in the background. The command's own work runs in the same thread, so the answers end if that blocks.
-pub(super) fn answer(instance: &Instance, publisher: Publisher, console: &Console) -> Result<(), Error> {
+pub(crate) fn answer(instance: &Instance, publisher: Publisher, console: &Console) -> Result<(), Error> {
     let listener = publisher.probe_address(&instance.existing_settings()?).and_then(|address| {
         let listener = net::UnixListener::bind_addr(&address)?;
         listener.set_nonblocking(true)?;

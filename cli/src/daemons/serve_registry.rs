@@ -26,7 +26,7 @@ use crate::error::Error;
 type Registry = (Client<HttpConnector, Body>, SocketAddr);
 
 /// Serves requests forever.
-pub(super) async fn serve_registry(instance: &Instance) -> Result<(), Error> {
+pub(crate) async fn serve_registry(instance: &Instance) -> Result<(), Error> {
     let settings = instance.existing_settings()?;
     let serve = async {
         let listener = TcpListener::bind(settings.registry_gateway()).await?;
@@ -35,7 +35,7 @@ pub(super) async fn serve_registry(instance: &Instance) -> Result<(), Error> {
     serve.await.map_err(Error::run(&format!("the gateway on {}", settings.registry_gateway())))
 }
 
-pub(super) fn router(registry: SocketAddr) -> Router {
+pub(crate) fn router(registry: SocketAddr) -> Router {
     let client = Client::builder(TokioExecutor::new()).build_http();
     // `get` includes HEAD, and refuses all other methods.
     Router::new().fallback(get(read)).with_state((client, registry))
