@@ -25,11 +25,11 @@ use tokio::{
     signal::unix::{SignalKind, signal},
 };
 
-use super::serve_registry;
 use crate::{
     args::{ListFormat, ReleaseCommand},
     bundled,
     console::Console,
+    daemons::serve_registry,
     error::Error,
     objects,
     provider::{self, Provider},

@@ -11,8 +11,9 @@ use termtree::Tree;
 
 use crate::{
     args::OutputArgs,
-    commands::{publish_ports, snapshot},
+    commands::snapshot,
     console::Console,
+    daemons::publish_ports,
     error::Error,
     objects::{HasState, Key, State},
     output::itemized,

@@ -10,12 +10,13 @@ mod requested;
 use seedbed_crds::{ClusterPowerState, DevCluster};
 
 use super::{
-    publish_ports, snapshot,
+    snapshot,
     tables::{Columns, rows},
 };
 use crate::{
     args::{ClusterCommand, ListArgs, Target},
     console::Console,
+    daemons::publish_ports,
     error::Error,
     objects::Key,
     output::{View, table},
