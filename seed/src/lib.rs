@@ -55,5 +55,5 @@ pub use crate::{
     network::{dns, hosts_file::write_protection, publishers::Publisher},
     progress::{NoProgress, Outcome, ProgressReporter},
     supervisor::supervise,
-    system::{host::installed_registry, process::ProcessId, routes::Route},
+    system::{forwarder, host::installed_registry, process::ProcessId, routes::Route},
 };

@@ -5,37 +5,28 @@
 //! machines cannot reach them.
 
 use std::{
-    fs::{self, File, Permissions},
-    io::{self, Read, Write},
-    net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},
-    os::{
-        fd::AsRawFd,
-        unix::{
-            fs::{MetadataExt, PermissionsExt},
-            net::{UnixListener, UnixStream},
-        },
+    fs::{self, Permissions},
+    io,
+    net::{Ipv4Addr, SocketAddr, TcpListener},
+    os::unix::{
+        fs::{MetadataExt, PermissionsExt},
+        net::UnixListener,
     },
-    path::Path,
-    sync::Arc,
+    path::{Path, PathBuf},
     thread,
     time::Duration,
 };
 
-use nix::{
-    sched::{CloneFlags, setns},
-    sys::socket::{Shutdown, getsockopt, shutdown, sockopt::PeerCredentials},
-};
+use tokio::net::UnixStream;
 
 use crate::{
     components::libvirt,
     error::{Error, Result},
     instance::{Instance, Settings, namespace::Namespaces},
-    system::{files, log::log_line},
+    system::{files, forwarder, log::log_line, network_thread},
 };
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of concurrent connections to a port. Further ones are closed.
-const MAX_CONNECTIONS: usize = 256;
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Forwards the instance's ports, in background threads.
 pub(crate) fn serve(instance: &Instance, settings: &Settings) -> Result<()> {
@@ -69,41 +60,29 @@ fn forward(address: SocketAddr, target: SocketAddr, namespace: Option<&Path>) ->
     };
     let listener = TcpListener::bind(address).map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;
-    let namespace = namespace.map(Arc::<Path>::from);
-    let connections = Arc::new(());
-    thread::spawn(move || {
-        for client in listener.incoming() {
-            match client {
-                Ok(client) if Arc::strong_count(&connections) <= MAX_CONNECTIONS => {
-                    let (namespace, token) = (namespace.clone(), Arc::clone(&connections));
-                    thread::spawn(move || {
-                        // Client and server notice a broken connection themselves.
-                        if let Ok(server) = connect(target, namespace.as_deref()) {
-                            // Without this, Linux delays small packets such as keystrokes.
-                            let _ = client.set_nodelay(true).and(server.set_nodelay(true));
-                            copy_both_ways(&client, &server);
-                        }
-                        drop(token);
-                    });
-                }
-                Ok(client) => drop(client),
-                Err(error) => {
-                    log_line(&format!("port {}: {error}", address.port()));
-                    thread::sleep(Duration::from_millis(100));
-                }
-            }
-        }
+    // The port stays in the network in which it was opened.
+    in_background(format!("port {}", address.port()), namespace, async move {
+        listener.set_nonblocking(true)?;
+        let listener = tokio::net::TcpListener::from_std(listener)?;
+        let log = |error: io::Error| log_line(&format!("port {}: {error}", address.port()));
+        forwarder::serve(listener, CONNECT_TIMEOUT, || vec![target], log).await;
+        Ok(())
     });
     Ok(address)
 }
 
-/// Connects to the target in the network namespace. The current thread stays in the namespace, so it must serve only this
-/// connection.
-pub(super) fn connect(target: SocketAddr, namespace: Option<&Path>) -> io::Result<TcpStream> {
-    if let Some(path) = namespace {
-        setns(File::open(path)?, CloneFlags::CLONE_NEWNET)?;
-    }
-    TcpStream::connect_timeout(&target, CONNECT_TIMEOUT)
+/// Runs a server on a thread of its own, in the network namespace.
+fn in_background(
+    name: String,
+    namespace: Option<&Path>,
+    server: impl Future<Output = io::Result<()>> + Send + 'static,
+) {
+    let namespace = namespace.map(Path::to_owned);
+    thread::spawn(move || {
+        if let Err(error) = network_thread::block_on(namespace.as_deref(), server).flatten() {
+            log_line(&format!("failed to forward {name}: {error}"));
+        }
+    });
 }
 
 /// Forwards the user's connections to the instance's libvirt, whose socket is in the instance's mount namespace.
@@ -120,54 +99,45 @@ pub(crate) fn serve_libvirt(instance: &Instance) -> Result<()> {
     };
     fs::set_permissions(&path, Permissions::from_mode(0o666))
         .map_err(Error::file("set the mode of", &path))?;
-    let instance = instance.clone();
-    thread::spawn(move || {
-        for client in listener.incoming().flatten().filter(|client| is_owner(&instance, client)) {
-            if let Some(server) = connect_libvirt(&instance) {
-                thread::spawn(move || copy_both_ways(&client, &server));
-            }
-        }
-    });
+    in_background(path.display().to_string(), None, forward_to_libvirt(instance.clone(), listener));
     Ok(())
+}
+
+async fn forward_to_libvirt(instance: Instance, listener: UnixListener) -> io::Result<()> {
+    listener.set_nonblocking(true)?;
+    let listener = tokio::net::UnixListener::from_std(listener)?;
+    loop {
+        let Ok((client, _)) = listener.accept().await else {
+            tokio::time::sleep(forwarder::ACCEPT_BACKOFF).await;
+            continue;
+        };
+        if is_owner(&instance, &client)
+            && let Some(socket) = daemon_socket(&instance)
+            && let Ok(server) = UnixStream::connect(socket).await
+        {
+            tokio::spawn(forwarder::copy_both_ways(client, server));
+        }
+    }
 }
 
 /// Returns true for root and for the user who has the seed's kubeconfig. That user can already create machines on this host.
 fn is_owner(instance: &Instance, client: &UnixStream) -> bool {
     let owner = fs::metadata(instance.user_dir()).map_or(0, |dir| dir.uid());
-    getsockopt(client, PeerCredentials).is_ok_and(|peer| [0, owner].contains(&peer.uid()))
+    client.peer_cred().is_ok_and(|peer| [0, owner].contains(&peer.uid()))
 }
 
-fn connect_libvirt(instance: &Instance) -> Option<UnixStream> {
+fn daemon_socket(instance: &Instance) -> Option<PathBuf> {
     let (unit, socket) = libvirt::machine_daemon(instance, instance.settings().ok()??.libvirt_uri());
-    UnixStream::connect(format!("/proc/{}/root{socket}", instance.process(unit).ok()??.pid)).ok()
-}
-
-/// Copies bytes in both directions until both sides are closed.
-fn copy_both_ways<S: AsRawFd + Sync>(client: &S, server: &S)
-where
-    for<'a> &'a S: Read + Write,
-{
-    thread::scope(|scope| {
-        scope.spawn(|| copy(client, server));
-        copy(server, client);
-    });
-}
-
-/// Copies bytes until the sender closes its side, then closes the receiver's.
-fn copy<S: AsRawFd>(mut from: &S, mut to: &S)
-where
-    for<'a> &'a S: Read + Write,
-{
-    if io::copy(&mut from, &mut to).is_err() {
-        // The connection is broken, so the other direction is useless, too.
-        let _ = shutdown(from.as_raw_fd(), Shutdown::Both);
-        let _ = shutdown(to.as_raw_fd(), Shutdown::Both);
-    }
-    let _ = shutdown(to.as_raw_fd(), Shutdown::Write);
+    Some(format!("/proc/{}/root{socket}", instance.process(unit).ok()??.pid).into())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        io::{Read, Write},
+        net::TcpStream,
+    };
+
     use super::*;
 
     #[test]

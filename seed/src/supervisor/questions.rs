@@ -5,11 +5,11 @@ use std::{
     io::{self, ErrorKind, Read, Write},
     net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream},
     os::unix::net as unix,
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
-use super::port_forward::connect;
+use super::port_forward::CONNECT_TIMEOUT;
 use crate::{
     components::{argocd, control_plane, libvirt, monitoring, registry, registry_cache},
     instance::{
@@ -18,7 +18,7 @@ use crate::{
         unit::{OPERATOR_UNIT, Unit},
     },
     network::{dns, outbound, publishers},
-    system::command,
+    system::{command, network_thread},
 };
 
 /// A server opens its port before it is ready to answer, which takes minutes on a slow computer.
@@ -64,6 +64,12 @@ fn address_of(unit: &str, settings: &Settings) -> Option<SocketAddr> {
         .map(|port| (Ipv4Addr::LOCALHOST, port).into())
         .or_else(|| registry::address_of(unit, settings))
         .or_else(|| registry_cache::address_of(unit, settings))
+}
+
+/// Connects to the target in the network namespace, in which the probe's thread then stays.
+fn connect(target: SocketAddr, namespace: Option<&Path>) -> io::Result<TcpStream> {
+    network_thread::enter(namespace)?;
+    TcpStream::connect_timeout(&target, CONNECT_TIMEOUT)
 }
 
 /// Returns true if a gateway has refused a connection. If it hangs, either the connection or the search for its MAC address gets no answer.

@@ -2,18 +2,17 @@
 
 use std::{collections::BTreeMap, io, net::SocketAddr, time::Duration};
 
+use seedbed_seed::forwarder;
 use socket2::SockRef;
 use tokio::{
-    net::{TcpListener, TcpSocket, TcpStream},
+    net::{TcpListener, TcpSocket},
     sync::watch,
     task::JoinSet,
-    time::{sleep, timeout},
 };
 
 use crate::objects::Key;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-const MAX_CONNECTIONS: usize = 256;
 const BACKLOG: u32 = 1024;
 
 /// An address that a cluster asks for.
@@ -90,43 +89,19 @@ impl Listeners {
         })?;
         let (targets, receiver) = watch::channel(targets);
         let mut task = JoinSet::new();
-        task.spawn(serve(socket, receiver));
+        task.spawn(forwarder::serve(socket, CONNECT_TIMEOUT, move || receiver.borrow().clone(), drop));
         self.0.insert(claim.address, Listener { claim: claim.clone(), targets, task });
         Ok(())
-    }
-}
-
-/// Gives each connection to the first target that accepts it.
-async fn serve(socket: TcpListener, targets: watch::Receiver<Vec<SocketAddr>>) {
-    let mut connections = JoinSet::new();
-    loop {
-        let Ok((mut client, _)) = socket.accept().await else {
-            sleep(Duration::from_millis(100)).await;
-            continue;
-        };
-        while connections.try_join_next().is_some() {}
-        if connections.len() >= MAX_CONNECTIONS {
-            continue;
-        }
-        let targets = targets.borrow().clone();
-        connections.spawn(async move {
-            for target in targets {
-                let Ok(Ok(mut server)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(target)).await else {
-                    continue;
-                };
-                // Client and server notice a broken connection themselves.
-                let _ = client.set_nodelay(true).and(server.set_nodelay(true));
-                let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
-                return;
-            }
-        });
     }
 }
 
 #[cfg(test)]
 mod tests {
     use seedbed_crds::DevCluster;
-    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::TcpStream,
+    };
 
     use super::*;
 
