@@ -7,8 +7,7 @@ mod writing;
 
 use std::{fs, io, os::unix::fs::MetadataExt as _, path::Path, time::Duration};
 
-use seedbed_seed::kubeconfig::ClusterAccess;
-use serde_json::{Value, json};
+use seedbed_seed::kubeconfig::{ClusterAccess, Document};
 
 pub(crate) use self::search::SearchPath;
 use self::writing::Lock;
@@ -38,14 +37,14 @@ pub(crate) struct Written {
 /// The permissions of the group and of others.
 const NOT_OWNER: u32 = 0o077;
 
-/// Returns the text of a kubeconfig and its content, which is null for a missing or empty file.
-fn read(path: &Path) -> Result<(String, Value), Error> {
+/// Returns the text of a kubeconfig and its content, which has no entries if the file is missing.
+fn read(path: &Path) -> Result<(String, Document), Error> {
     let text = match fs::read_to_string(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         text => text.map_err(Error::file("read", path))?,
     };
-    let config = if text.trim().is_empty() { Some(Value::Null) } else { serde_saphyr::from_str(&text).ok() };
-    Ok((text, config.filter(|config| config.is_null() || config.is_object()).ok_or_else(|| invalid(path))?))
+    let config = Document::parse(&text).ok_or_else(|| invalid(path))?;
+    Ok((text, config))
 }
 
 /// The parser's message could quote a secret.
@@ -84,85 +83,55 @@ impl Contexts<'_> {
     }
 
     /// Returns the names of other clusters' contexts. One of ours with such a name would hide them, or be hidden.
-    fn foreign_names(&self, files: &[&Path]) -> Vec<Value> {
-        let contexts =
-            files.iter().filter_map(|file| read(file).ok()?.1["contexts"].as_array().cloned()).flatten();
-        let is_ours = |name: &Value| name.as_str().is_some_and(|name| name.ends_with(&suffix(self.seed)));
+    fn foreign_names(&self, files: &[&Path]) -> Vec<String> {
+        let suffix = suffix(self.seed);
+        let configs: Vec<_> = files.iter().filter_map(|file| Some(read(file).ok()?.1)).collect();
+        let contexts = configs.iter().flat_map(Document::contexts);
         contexts
-            .filter(|found| !is_ours(&found["context"]["cluster"]))
-            .map(|found| found["name"].clone())
+            .filter(|found| !found.cluster.ends_with(&suffix))
+            .map(|found| found.name.to_owned())
             .collect()
     }
 
     /// Returns the text that the file needs, unless it can stay as it is.
-    fn plan(&self, path: &Path, foreign: &[Value]) -> Result<(Option<String>, Written), Error> {
+    fn plan(&self, path: &Path, foreign: &[String]) -> Result<(Option<String>, Written), Error> {
         let (text, old) = read(path)?;
-        let mut new = if old.is_null() { json!({"apiVersion": "v1", "kind": "Config"}) } else { old.clone() };
+        let mut new = old.clone();
         let taken = self.merge(&mut new, foreign);
         let has_keys = taken.len() < self.wanted.len();
         let was_exposed = has_keys && fs::metadata(path).is_ok_and(|found| found.mode() & NOT_OWNER != 0);
-        let text = if new != old && (has_keys || !old.is_null()) {
-            Some(serde_saphyr::to_string(&new).map_err(|_| invalid(path))?)
-        } else {
+        let text = if new == old {
             was_exposed.then_some(text)
+        } else {
+            Some(new.to_yaml().map_err(|_| invalid(path))?)
         };
         Ok((text, Written { taken, was_exposed }))
     }
 
-    fn merge(&self, config: &mut Value, foreign: &[Value]) -> Vec<String> {
+    /// Returns the wanted contexts whose names are taken.
+    fn merge(&self, config: &mut Document, foreign: &[String]) -> Vec<String> {
         let suffix = suffix(self.seed);
-        let entry_name = |access: &ClusterAccess| Value::from(format!("{}{suffix}", access.context));
-        let is_ours = |name: &Value| name.as_str().is_some_and(|name| name.ends_with(&suffix));
-        let is_stale =
-            |name: &Value| is_ours(name) && !self.wanted.iter().any(|access| entry_name(access) == *name);
-        let [mut clusters, mut users, mut contexts] = ["clusters", "users", "contexts"]
-            .map(|list| config[list].as_array().cloned().unwrap_or_default());
-        // As kind does, select no other context instead of a deleted one: it could be that of production.
-        if contexts
-            .iter()
-            .any(|found| found["name"] == config["current-context"] && is_stale(&found["context"]["cluster"]))
-        {
-            config["current-context"] = "".into();
-        }
-        clusters.retain(|found| !is_stale(&found["name"]));
-        users.retain(|found| !is_stale(&found["name"]));
-        contexts.retain(|found| !is_stale(&found["context"]["cluster"]));
+        let entry_name = |access: &ClusterAccess| format!("{}{suffix}", access.context);
+        config.remove(|name| {
+            name.ends_with(&suffix) && self.wanted.iter().all(|access| entry_name(access) != name)
+        });
         let mut taken = Vec::new();
         for access in self.wanted {
             let name = entry_name(access);
             // The user may have renamed the context.
-            let mut context = contexts
-                .iter()
-                .find(|found| found["context"]["cluster"] == name)
-                .map(|found| found["name"].clone());
-            let mut names = contexts.iter().map(|found| &found["name"]).chain(foreign);
-            if context.is_none() && names.any(|name| *name == access.context) {
+            let is_new = config.contexts().all(|found| found.cluster != name);
+            let is_in_use = foreign.contains(&access.context)
+                || config.contexts().any(|found| found.name == access.context);
+            if is_new && is_in_use {
                 taken.push(access.context.clone());
                 continue;
             }
-            let context = context.take().unwrap_or_else(|| {
-                contexts.push(json!({"name": access.context, "context": {"cluster": name, "user": name}}));
-                access.context.clone().into()
-            });
-            upsert(&mut clusters, json!({"name": name, "cluster": access.cluster}));
-            upsert(&mut users, json!({"name": name, "user": access.user}));
+            config.insert(access, &name, &name);
             if self.select == Some(&access.context) {
-                config["current-context"] = context;
-            }
-        }
-        for (list, entries) in [("clusters", clusters), ("users", users), ("contexts", contexts)] {
-            if !entries.is_empty() || config[list].is_array() {
-                config[list] = entries.into();
+                config.select_cluster(&name);
             }
         }
         taken
-    }
-}
-
-fn upsert(entries: &mut Vec<Value>, entry: Value) {
-    match entries.iter_mut().find(|found| found["name"] == entry["name"]) {
-        Some(found) => *found = entry,
-        None => entries.push(entry),
     }
 }
 
@@ -170,6 +139,7 @@ fn upsert(entries: &mut Vec<Value>, entry: Value) {
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
+    use serde_json::{Value, json};
     use tempfile::NamedTempFile;
 
     use super::*;
@@ -262,7 +232,7 @@ contexts: [{name: production, context: {cluster: production, user: me}}]
                 });
             }
         });
-        assert_eq!(read(file).unwrap().1["contexts"].as_array().unwrap().len(), 8);
+        assert_eq!(read(file).unwrap().1.contexts().count(), 8);
     }
 
     #[test]

@@ -47,10 +47,7 @@ impl SearchPath {
 
     /// Returns the context that kubectl uses.
     pub(crate) fn current_context(&self) -> Option<String> {
-        self.0.iter().find_map(|file| {
-            let config = super::read(file).ok()?.1;
-            Some(config["current-context"].as_str().filter(|name| !name.is_empty())?.to_owned())
-        })
+        self.0.iter().find_map(|file| super::read(file).ok()?.1.current_context().map(str::to_owned))
     }
 }
 
