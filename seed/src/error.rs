@@ -1,6 +1,6 @@
 //! Errors of instances.
 
-use std::{io, path::PathBuf, time::Duration};
+use std::{io, path::PathBuf, process::ExitStatus, time::Duration};
 
 use seedbed_pki::{PkiError, kubeconfig::RenderError};
 
@@ -34,10 +34,19 @@ pub enum Error {
         /// The program and its first arguments.
         command: String,
         /// The exit status or signal.
-        status: String,
+        status: ExitStatus,
         /// The last lines of the output.
         output: String,
     },
+    /// skopeo failed because the registry does not have an image.
+    #[error(transparent)]
+    ImageNotFound(Box<Self>),
+    /// skopeo failed because a layer does not match its digest.
+    #[error(transparent)]
+    DigestMismatch(Box<Self>),
+    /// virsh failed because libvirt is creating a volume in the storage pool.
+    #[error(transparent)]
+    PoolBusy(Box<Self>),
     /// A value is wrong.
     #[error("{what}: found {found}, expected {expected}")]
     Unexpected {
@@ -85,6 +94,14 @@ impl Error {
     pub(crate) fn file(operation: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |source| Self::File { operation, path, source }
+    }
+
+    /// Wraps the failure of a program in `variant` if its output contains `text`. Some programs have no other way to name a cause.
+    pub(crate) fn classify(self, text: &str, variant: fn(Box<Self>) -> Self) -> Self {
+        match &self {
+            Self::Command { output, .. } if output.contains(text) => variant(Box::new(self)),
+            _ => self,
+        }
     }
 
     pub(crate) fn message(text: impl Into<String>) -> Self {

@@ -69,15 +69,10 @@ impl Instance {
         files::write(&pool_dir(self).join(format!("{volume}.complete")), b"", files::SECRET)?;
         let (settings, deadline) = (self.existing_settings()?, Instant::now() + REFRESH_TIMEOUT);
         loop {
-            match virsh(
-                self,
-                &settings,
-                "refresh the storage pool",
-                &["pool-refresh", &settings.storage_pool(self)],
-            ) {
-                Err(error)
-                    if error.to_string().contains("asynchronous jobs") && Instant::now() < deadline =>
-                {
+            let refresh = ["pool-refresh", &settings.storage_pool(self)];
+            let result = virsh(self, &settings, "refresh the storage pool", &refresh);
+            match result.map_err(|error| error.classify("asynchronous jobs", Error::PoolBusy)) {
+                Err(Error::PoolBusy(_)) if Instant::now() < deadline => {
                     thread::sleep(Duration::from_millis(500));
                 }
                 result => return result.map(drop),

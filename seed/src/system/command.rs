@@ -37,7 +37,7 @@ pub(crate) fn within(limit: Duration, timeout: &mut Command) -> &mut Command {
 
 /// Returns true if `timeout` has ended the program.
 pub(crate) fn is_timeout(error: &Error) -> bool {
-    matches!(error, Error::Command { status, .. } if status.ends_with(": 124") || status.ends_with(": 137"))
+    matches!(error, Error::Command { status, .. } if matches!(status.code(), Some(124 | 137)))
 }
 
 fn run_to_end(command: &mut Command, input: Option<&str>) -> Result<Output> {
@@ -63,7 +63,7 @@ fn check_status(purpose: &str, command: &Command, output: &Output) -> Result<Str
     Err(Error::Command {
         purpose: purpose.to_owned(),
         command: command_line(command),
-        status: output.status.to_string(),
+        status: output.status,
         output: last_lines(&output_text),
     })
 }
@@ -94,6 +94,15 @@ mod tests {
         for part in ["greet", "sh -c", "exit status: 3", "hello"] {
             assert!(text.contains(part), "{text}");
         }
+    }
+
+    #[test]
+    fn cause_in_the_output_selects_the_variant() {
+        let fail = || run("x", Command::new("sh").args(["-c", "echo busy >&2; exit 124"])).unwrap_err();
+        let busy = fail().classify("busy", Error::PoolBusy);
+        assert!(matches!(busy, Error::PoolBusy(_)));
+        assert_eq!(busy.to_string(), fail().to_string());
+        assert!(is_timeout(&fail().classify("other", Error::PoolBusy)));
     }
 
     #[test]

@@ -53,7 +53,7 @@ impl LoadedImages {
     pub fn unload(&self, name: &str, others: &[String]) -> Result<bool> {
         let target = self.reference(name);
         let digest = match digest_of(&target) {
-            Err(error) if error.to_string().contains("manifest unknown") => return Ok(false),
+            Err(Error::ImageNotFound(_)) => return Ok(false),
             result => result?,
         };
         let others = || others.iter().filter_map(|other| other.split_once('@'));
@@ -169,7 +169,7 @@ fn upload(image: &ArchivedImage, target: &str) -> Result<()> {
         }
     }
     result.map_err(|error| {
-        if error.to_string().contains("Digest did not match") {
+        if matches!(error, Error::DigestMismatch(_)) {
             archive::incomplete(&image.archive.what, "a layer does not match its checksum")
         } else {
             error
@@ -198,5 +198,9 @@ fn digest_of(image: &str) -> Result<String> {
 }
 
 fn skopeo(purpose: &str, dir: &Path, arguments: &[&str]) -> Result<String> {
-    command::run(purpose, Command::new("skopeo").current_dir(dir).args(arguments))
+    command::run(purpose, Command::new("skopeo").current_dir(dir).args(arguments)).map_err(|error| {
+        error
+            .classify("Digest did not match", Error::DigestMismatch)
+            .classify("manifest unknown", Error::ImageNotFound)
+    })
 }
