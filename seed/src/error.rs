@@ -47,6 +47,9 @@ pub enum Error {
     /// virsh failed because libvirt is creating a volume in the storage pool.
     #[error(transparent)]
     PoolBusy(Box<Self>),
+    /// A request to the seed cluster failed.
+    #[error("failed to {purpose}: {cause}")]
+    Api { purpose: String, cause: String },
     /// A value is wrong.
     #[error("{what}: found {found}, expected {expected}")]
     Unexpected {

@@ -43,7 +43,7 @@ pub use crate::{
         DEFAULT_NAME, DEFAULT_ROOT, Instance, LibvirtMode, Settings,
         credentials::{OPERATOR_USER, SEED_CONTEXT},
         kubeconfig,
-        kubectl::{Kubectl, Manifest},
+        kubectl::Kubectl,
         machines::{MachineChoice, MachineType},
         slots::preferred_ranges,
         unit::OPERATOR_UNIT,

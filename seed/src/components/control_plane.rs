@@ -10,9 +10,9 @@ use std::{
 use crate::{
     error::{Error, Result},
     instance::{
-        Instance, LibvirtMode, Settings, credentials,
-        kubectl::Kubectl,
-        slots,
+        Instance, LibvirtMode, Settings,
+        api::SeedApi,
+        credentials, slots,
         unit::{Unit, revision_of},
     },
     system::files,
@@ -156,20 +156,15 @@ fn unit(
 }
 
 /// Waits until the API server reports that it is ready.
-pub(crate) fn wait_until_ready(instance: &Instance, kubectl: &Kubectl) -> Result<()> {
+pub(crate) fn wait_until_ready(instance: &Instance, api: &SeedApi) -> Result<()> {
     let deadline = Instant::now() + READY_TIMEOUT;
     loop {
-        let found =
-            match kubectl.run("check whether the seed's API server is ready", &["get", "--raw", "/readyz"]) {
-                Ok(_) => return Ok(()),
-                Err(error @ Error::Command { .. }) => error.to_string(),
-                Err(error) => return Err(error),
-            };
+        let Err(error) = api.check_ready() else { return Ok(()) };
         if Instant::now() > deadline {
             return Err(Error::TimedOut {
                 what: "the seed's API server did not become ready".to_owned(),
                 timeout: READY_TIMEOUT,
-                found,
+                found: error.to_string(),
                 log: instance.log("kube-apiserver"),
             });
         }

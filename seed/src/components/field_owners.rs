@@ -1,12 +1,14 @@
 //! Keeps `up` from overwriting what a user changed in an object that `up` created. The API server records who set each field.
 
+use kube::api::ObjectMeta;
 use serde_json::Value;
 
 /// Removes the fields from a manifest's spec that a manager other than `own` has set in the existing object.
-pub(crate) fn leave_to_others(manifest: &mut Value, existing: &Value, own: &str) {
-    let managers = existing["metadata"]["managedFields"].as_array().into_iter().flatten();
-    for manager in managers.filter(|manager| manager["manager"] != own) {
-        remove(&mut manifest["spec"], &manager["fieldsV1"]["f:spec"]);
+pub(crate) fn leave_to_others(manifest: &mut Value, existing: &ObjectMeta, own: &str) {
+    let others =
+        existing.managed_fields.iter().flatten().filter(|entry| entry.manager.as_deref() != Some(own));
+    for fields in others.filter_map(|entry| entry.fields_v1.as_ref()) {
+        remove(&mut manifest["spec"], &fields.0["f:spec"]);
     }
 }
 
@@ -53,7 +55,11 @@ mod tests {
         }});
         let managers =
             json!([{"manager": "up", "fieldsV1": ours}, {"manager": "kubectl-edit", "fieldsV1": theirs}]);
-        leave_to_others(&mut host, &json!({"metadata": {"managedFields": managers}}), "up");
+        leave_to_others(
+            &mut host,
+            &serde_json::from_value(json!({"managedFields": managers})).unwrap(),
+            "up",
+        );
         let left = json!({"libvirt": {"uri": "lxc:///system"}, "containerd": {"registryMirrors": [mirror("b.test")]}});
         assert_eq!(host["spec"], left);
     }

@@ -3,10 +3,18 @@
 //! A domain belongs to the instance if its metadata names an owner, and it has a disk in the instance's
 //! storage pool. A network belongs to it if its metadata names the instance's seed cluster.
 
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Namespace;
+use kube::ResourceExt as _;
+
 use crate::{
     components::libvirt::{pool_dir, virsh, virsh_list},
     error::Result,
-    instance::{Instance, Settings, kubectl::Kubectl},
+    instance::{
+        Instance, Settings,
+        api::{SeedApi, poll},
+    },
     system::files,
 };
 
@@ -16,13 +24,16 @@ pub(crate) const OWNER: &str = "https://seedbed.dev/libvirt/v1";
 
 /// The file with the UID by which the operator names its seed cluster in metadata. `down` needs it when the seed no longer runs.
 const SEED_UID_FILE: &str = "seed-uid.json";
+const SEED_UID_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Stores the UID of the running seed cluster, which is that of its namespace `kube-system`.
-pub(crate) fn record_seed_uid(instance: &Instance, kubectl: &Kubectl) -> Result<()> {
+pub(crate) fn record_seed_uid(instance: &Instance, api: &SeedApi) -> Result<()> {
     // A new API server creates the namespace shortly after it becomes ready.
-    let arguments = ["wait", "--for=create", "namespace/kube-system", "-o", "jsonpath={.metadata.uid}"];
-    let uid = kubectl.run("read the seed's UID", &arguments)?;
-    files::write_json(&instance.path(SEED_UID_FILE), &uid.trim()).map(drop)
+    let purpose = "read the seed's UID";
+    let uid = poll(purpose, SEED_UID_TIMEOUT, "the namespace kube-system does not exist", || {
+        Ok(api.find::<Namespace>(purpose, "kube-system")?.and_then(|namespace| namespace.uid()))
+    })?;
+    files::write_json(&instance.path(SEED_UID_FILE), &uid).map(drop)
 }
 
 /// The domains with a disk in the instance's storage pool.

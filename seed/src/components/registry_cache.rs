@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, process::Command, thread};
 
-use serde_json::{Value, json};
+use seedbed_crds::RegistryMirror;
 
 use crate::{
     components::registry,
@@ -79,13 +79,13 @@ pub(crate) fn units(instance: &Instance, settings: &Settings) -> Result<Vec<Unit
 }
 
 /// Returns the registry mirrors of the instance's machines: its own registry for all images, then the caches.
-pub(crate) fn mirrors(instance: &Instance, settings: &Settings) -> Vec<Value> {
+pub(crate) fn mirrors(instance: &Instance, settings: &Settings) -> Vec<RegistryMirror> {
     let own = settings.registry_url();
     let caches = RegistryCache::all().filter(|cache| Unit::exists(instance, &cache.unit_name()));
     let others = caches.map(|cache| {
         let url = format!("http://{}", cache.address(settings));
-        json!({"registry": cache.registry, "endpoints": [own, url]})
+        RegistryMirror { registry: cache.registry.to_owned(), endpoints: vec![own.clone(), url] }
     });
-    let all = json!({"registry": "_default", "endpoints": [own]});
+    let all = RegistryMirror { registry: "_default".to_owned(), endpoints: vec![own.clone()] };
     [all].into_iter().chain(others).collect()
 }

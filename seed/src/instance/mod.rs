@@ -1,5 +1,6 @@
 //! An instance: one embedded seed with its name, settings, paths and lock.
 
+pub(crate) mod api;
 pub(crate) mod credentials;
 pub(crate) mod directory;
 pub mod kubeconfig;

@@ -7,14 +7,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use serde_json::Value;
+use kube::Resource as _;
+use seedbed_crds::{ClusterSnapshot, DeletionPolicy, DevCluster, conditions::condition};
+use serde_json::json;
 
 use crate::{
     components::{argocd, boot, control_plane::READY_TIMEOUT, libvirt_cleanup, registry, reserve},
     error::{Error, Result},
     instance::{
         Instance, LibvirtMode, Settings,
-        kubectl::{CLUSTERS, Kubectl, qualified_name},
+        api::{SeedApi, Stored, kind, qualified_name},
         namespace::Namespaces,
         slots::SlotRegistry,
     },
@@ -88,7 +90,7 @@ impl Instance {
         } else if self.process("kube-apiserver")?.is_some() {
             // A forced removal must not depend on the seed.
             self.announce_snapshots(
-                &Kubectl::new(self, settings).snapshots().unwrap_or_default(),
+                &list_snapshots(&SeedApi::new(self, settings)).unwrap_or_default(),
                 false,
                 progress,
             )?;
@@ -183,24 +185,26 @@ fn delete_clusters(
     DownOptions { asks, timeout, .. }: DownOptions,
     progress: &mut dyn ProgressReporter,
 ) -> Result<()> {
-    let kubectl = Kubectl::new(instance, settings);
-    let found = list_clusters(instance, &kubectl)?;
+    let api = SeedApi::new(instance, settings);
+    let found = list_clusters(instance, &api)?;
     instance.check_nothing_is_retained(settings, &found)?;
-    instance.announce_snapshots(&kubectl.snapshots()?, asks, progress)?;
+    instance.announce_snapshots(&list_snapshots(&api)?, asks, progress)?;
     if found.is_empty() {
         progress.finish("clusters", &Outcome::Unchanged("none".to_owned()));
         return Ok(());
     }
     // It would create them again.
     stop_argocd(instance, settings)?;
-    skip_final_snapshots(&kubectl, &found)?;
+    skip_final_snapshots(&api, &found)?;
     progress.update("clusters", &format!("deleting {}", cluster_names(&found).join(", ")));
-    let arguments = ["delete", CLUSTERS, "--all", "--all-namespaces", "--wait=false"];
-    kubectl.run("delete the clusters", &arguments)?;
+    // Argo CD may have created another cluster before it stopped.
+    for cluster in list_clusters(instance, &api)? {
+        api.delete("delete the clusters", &kind::<DevCluster>(), cluster.meta())?;
+    }
     let deadline = Instant::now() + timeout;
     let mut reported = String::new();
     loop {
-        let remaining = list_clusters(instance, &kubectl)?;
+        let remaining = list_clusters(instance, &api)?;
         if remaining.is_empty() {
             progress.finish(
                 "clusters",
@@ -228,15 +232,13 @@ fn delete_clusters(
 }
 
 /// They would be removed with the instance a moment later, and a full disk would keep the deletion waiting for them.
-fn skip_final_snapshots(kubectl: &Kubectl, clusters: &[Value]) -> Result<()> {
-    for cluster in clusters.iter().filter(|cluster| cluster["spec"]["deletionPolicy"] == "Snapshot") {
-        let [namespace, name] =
-            ["namespace", "name"].map(|key| cluster["metadata"][key].as_str().unwrap_or_default());
-        let patch = r#"--patch={"spec": {"deletionPolicy": "Delete"}}"#;
-        let arguments = ["patch", CLUSTERS, name, "--namespace", namespace, "--type=merge", patch];
-        let result = kubectl.run("turn the final snapshot off", &arguments);
-        // Its deletion may have ended since it was listed.
-        if cluster["metadata"]["deletionTimestamp"].is_null() {
+fn skip_final_snapshots(api: &SeedApi, clusters: &[Stored<DevCluster>]) -> Result<()> {
+    let patch = json!({"spec": {"deletionPolicy": DeletionPolicy::Delete}});
+    let readable = clusters.iter().filter_map(|stored| stored.0.as_ref().ok());
+    for cluster in readable.filter(|cluster| cluster.spec.deletion_policy == DeletionPolicy::Snapshot) {
+        let result = api.patch("turn the final snapshot off", &kind::<DevCluster>(), cluster.meta(), &patch);
+        // A deletion that has begun goes on without the patch.
+        if cluster.meta().deletion_timestamp.is_none() {
             result?;
         }
     }
@@ -244,10 +246,10 @@ fn skip_final_snapshots(kubectl: &Kubectl, clusters: &[Value]) -> Result<()> {
 }
 
 /// Returns the clusters of the seed. Waits until it answers, because its processes may have just started.
-fn list_clusters(instance: &Instance, kubectl: &Kubectl) -> Result<Vec<Value>> {
+fn list_clusters(instance: &Instance, api: &SeedApi) -> Result<Vec<Stored<DevCluster>>> {
     let deadline = Instant::now() + READY_TIMEOUT;
     loop {
-        let found = match kubectl.clusters("list the clusters") {
+        let found = match api.list("list the clusters") {
             Ok(clusters) => return Ok(clusters),
             Err(error) => error.to_string(),
         };
@@ -264,29 +266,27 @@ fn list_clusters(instance: &Instance, kubectl: &Kubectl) -> Result<Vec<Value>> {
     }
 }
 
-fn cluster_names(clusters: &[Value]) -> Vec<String> {
+fn list_snapshots(api: &SeedApi) -> Result<Vec<Stored<ClusterSnapshot>>> {
+    api.list("list the snapshots")
+}
+
+fn cluster_names(clusters: &[Stored<DevCluster>]) -> Vec<String> {
     clusters.iter().map(qualified_name).collect()
 }
 
 /// Returns the reason and message of a cluster that is being deleted.
-fn deletion_status(cluster: &Value) -> String {
-    let conditions = cluster["status"]["conditions"].as_array().into_iter().flatten();
-    let ready = conditions
-        .into_iter()
-        .find(|condition| condition["type"] == "Ready" && condition["status"] != "True");
-    let text = |key: &str| ready.and_then(|ready| ready[key].as_str()).unwrap_or_default().to_owned();
-    match (text("reason"), text("message")) {
-        (reason, _) if reason.is_empty() => {
-            format!("{} is waiting for the operator", qualified_name(cluster))
-        }
-        (reason, message) => format!("{} {reason}: {message}", qualified_name(cluster)),
+fn deletion_status(cluster: &Stored<DevCluster>) -> String {
+    let status = cluster.0.as_ref().ok().and_then(|cluster| cluster.status.as_ref());
+    let mut conditions = status.into_iter().flat_map(|status| &status.conditions);
+    let ready = conditions.find(|found| found.type_ == condition::READY && found.status != "True");
+    match ready.filter(|ready| !ready.reason.is_empty()) {
+        Some(ready) => format!("{} {}: {}", qualified_name(cluster), ready.reason, ready.message),
+        None => format!("{} is waiting for the operator", qualified_name(cluster)),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::{progress::NoProgress, testing::temp_dir};
 
@@ -294,8 +294,13 @@ mod tests {
     fn deletion_status_contains_reason_and_message() {
         let cluster = json!({
             "metadata": {"namespace": "default", "name": "demo"},
-            "status": {"conditions": [{"type": "Ready", "reason": "Deleting", "message": "2 machines left"}]},
+            "spec": {"version": "v1.35.4"},
+            "status": {"conditions": [{
+                "type": "Ready", "status": "False", "reason": "Deleting", "message": "2 machines left",
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            }]},
         });
+        let cluster = serde_json::from_value(cluster).unwrap();
         assert_eq!(deletion_status(&cluster), "default/demo Deleting: 2 machines left");
     }
 

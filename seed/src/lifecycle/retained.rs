@@ -1,18 +1,26 @@
 //! Keeps `down` from deleting machines and snapshots that a user has kept on purpose. Their disks are in the instance's directory.
 
-use serde_json::Value;
+use kube::Resource as _;
+use seedbed_crds::{ClusterSnapshot, DeletionPolicy, DevCluster};
 
 use crate::{
     components::{libvirt, libvirt_cleanup},
     error::{Error, Result},
-    instance::{Instance, LibvirtMode, Settings, kubectl::qualified_name},
+    instance::{
+        Instance, LibvirtMode, Settings,
+        api::{Stored, qualified_name},
+    },
     progress::{Outcome, ProgressReporter},
 };
 
 impl Instance {
     /// Fails if `down` would stop halfway, after it has deleted the clusters: because machines were retained, or because these clusters
-    /// would retain theirs.
-    pub(crate) fn check_nothing_is_retained(&self, settings: &Settings, clusters: &[Value]) -> Result<()> {
+    /// would retain theirs. A cluster that cannot be read may be one of those.
+    pub(crate) fn check_nothing_is_retained(
+        &self,
+        settings: &Settings,
+        clusters: &[Stored<DevCluster>],
+    ) -> Result<()> {
         let retained = match settings.mode {
             LibvirtMode::Namespace => {
                 let machines = libvirt::defined_machines(self)?.into_iter();
@@ -24,8 +32,19 @@ impl Instance {
         if !retained.is_empty() {
             return Err(self.machines_without_cluster(settings, &retained));
         }
-        let retaining = clusters.iter().filter(|cluster| cluster["spec"]["deletionPolicy"] == "Retain");
-        let retaining: Vec<String> = retaining.map(qualified_name).collect();
+        let mut retaining = Vec::new();
+        for stored in clusters {
+            let name = qualified_name(stored);
+            let cluster = stored.0.as_ref().map_err(|error| {
+                Error::message(format!(
+                    "nothing was deleted, because this plugin cannot read the cluster {name}, which may retain its machines: {error}. Delete the cluster, use the Seedbed version that created it, or run `kubectl seedbed down --force`"
+                ))
+            })?;
+            match cluster.spec.deletion_policy {
+                DeletionPolicy::Retain => retaining.push(name),
+                DeletionPolicy::Delete | DeletionPolicy::Snapshot => {}
+            }
+        }
         if retaining.is_empty() {
             return Ok(());
         }
@@ -38,11 +57,11 @@ impl Instance {
     /// Names the snapshots that the instance's removal deletes. Fails if it `asks`, and the user wants to keep them.
     pub(crate) fn announce_snapshots(
         &self,
-        snapshots: &[Value],
+        snapshots: &[Stored<ClusterSnapshot>],
         asks: bool,
         progress: &mut dyn ProgressReporter,
     ) -> Result<()> {
-        let kept = snapshots.iter().filter(|snapshot| snapshot["metadata"]["deletionTimestamp"].is_null());
+        let kept = snapshots.iter().filter(|snapshot| snapshot.meta().deletion_timestamp.is_none());
         let names = kept.map(qualified_name).collect::<Vec<_>>().join(", ");
         if names.is_empty() {
             return Ok(());
@@ -119,10 +138,30 @@ mod tests {
     }
 
     #[test]
+    fn retained_and_unreadable_clusters_block_the_removal() {
+        let root = temp_dir("down-policies");
+        let instance = Instance::with_root(&root, "t").unwrap();
+        let settings = Settings { mode: LibvirtMode::Namespace, slot: 0, machines: None };
+        let check = |policy: &str| {
+            let spec = json!({"version": "v1.35.4", "deletionPolicy": policy});
+            let cluster = json!({"metadata": {"namespace": "default", "name": "demo"}, "spec": spec});
+            instance.check_nothing_is_retained(&settings, &[serde_json::from_value(cluster).unwrap()])
+        };
+        assert!(check("Delete").is_ok() && check("Snapshot").is_ok());
+        for (policy, expected) in
+            [("Retain", "`deletionPolicy: Retain` (default/demo)"), ("Archive", "--force")]
+        {
+            let error = check(policy).unwrap_err().to_string();
+            assert!(error.contains("default/demo") && error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
     fn snapshots_are_named_and_the_user_can_keep_them() {
         let root = temp_dir("down-snapshots");
         let (instance, mut user) = (Instance::with_root(&root, "t").unwrap(), Cautious::default());
-        let good = [json!({"metadata": {"namespace": "default", "name": "good"}})];
+        let good =
+            [serde_json::from_value(json!({"metadata": {"namespace": "default", "name": "good"}})).unwrap()];
         instance.announce_snapshots(&[], true, &mut user).unwrap();
         assert!(instance.announce_snapshots(&good, true, &mut user).is_err());
         user.0.clear();

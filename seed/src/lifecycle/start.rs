@@ -3,9 +3,7 @@
 use crate::{
     components::{argocd, control_plane, libvirt, pool_image, registry},
     error::Result,
-    instance::{
-        Instance, LibvirtMode, Settings, kubectl::Kubectl, machines, namespace::Namespaces, programs,
-    },
+    instance::{Instance, LibvirtMode, Settings, api::SeedApi, machines, namespace::Namespaces, programs},
     network::firewall,
     progress::{Outcome, ProgressReporter},
     supervisor::SupervisorHandle,
@@ -18,7 +16,7 @@ impl Instance {
         let _lock = self.lock_and_report(progress)?;
         let settings = self.existing_settings()?;
         let started = self.start_processes(&settings)?;
-        control_plane::wait_until_ready(self, &Kubectl::new(self, &settings))?;
+        control_plane::wait_until_ready(self, &SeedApi::new(self, &settings))?;
         let address = format!("127.0.0.1:{}", settings.api_port());
         let outcome = if started {
             Outcome::Changed(format!("started {self}, kube-apiserver ready on {address}"))

@@ -1,8 +1,12 @@
 //! Starts an instance. Each step first checks the actual state, and then creates only what is missing.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
-use serde_json::Value;
+use kube::{Resource as _, ResourceExt as _, api::DynamicObject, core::DeserializeGuard};
+use seedbed_crds::{HypervisorHost, KubernetesRelease};
 
 use crate::{
     components::{
@@ -12,10 +16,12 @@ use crate::{
         pool_image, registry, registry_cache,
         simulator::{self, SIMULATOR_UNIT},
     },
-    error::Result,
+    error::{Error, Result},
     instance::{
-        Instance, LibvirtMode, Settings, credentials, directory, kubeconfig,
-        kubectl::{FIELD_MANAGER, Kubectl, Manifest},
+        Instance, LibvirtMode, Settings,
+        api::{FIELD_MANAGER, SeedApi, manifest_files},
+        credentials, directory, kubeconfig,
+        kubectl::Kubectl,
         machines::{self, MachineType},
         namespace::Namespaces,
         programs, releases,
@@ -117,7 +123,7 @@ impl Instance {
         let mut run = UpRun {
             instance: self,
             bin_dir: self.programs_dir(),
-            kubectl: Kubectl::new(self, &settings),
+            api: SeedApi::new(self, &settings),
             settings: &settings,
             options,
             progress,
@@ -132,20 +138,32 @@ impl Instance {
     /// Adds the release in this directory to the running instance.
     pub fn add_release(&self, release: &Path, progress: &mut dyn ProgressReporter) -> Result<Outcome> {
         let _lock = self.lock_and_report(progress)?;
-        apply_release(self, &Kubectl::new(self, &self.existing_settings()?), release)
+        apply_release(self, &SeedApi::new(self, &self.existing_settings()?), release)
     }
 }
 
-fn apply_release(instance: &Instance, kubectl: &Kubectl, release: &Path) -> Result<Outcome> {
-    let new = releases::keep(instance, release)?;
-    let name = new["metadata"]["name"].as_str().unwrap_or_default();
-    // The digests of a release cannot be changed.
-    let existing = kubectl.find_with_managers("kubernetesrelease", name)?;
-    if existing.is_some_and(|existing| manifests::is_rebuilt(&existing["spec"], &new["spec"])) {
-        kubectl.run("delete the outdated KubernetesRelease", &["delete", "kubernetesrelease", name])?;
+fn apply_release(instance: &Instance, api: &SeedApi, release: &Path) -> Result<Outcome> {
+    // The manifest has exactly the fields of the release's file.
+    let manifest: DynamicObject =
+        serde_json::from_value(releases::keep(instance, release)?).map_err(|error| {
+            Error::message(format!("{} has an invalid KubernetesRelease: {error}", release.display()))
+        })?;
+    let name = manifest.name_any();
+    let existing = api.find::<KubernetesRelease>(&format!("read the kubernetesrelease {name}"), &name)?;
+    // The digests of a release cannot be changed. If either release cannot be read, nothing is deleted, and the API server rejects such
+    // a change.
+    if let Some(DeserializeGuard(Ok(existing))) = existing
+        && let Ok(new) = manifest.clone().try_parse::<KubernetesRelease>()
+        && manifests::is_rebuilt(&existing.spec, &new.spec)
+    {
+        api.delete_and_wait::<KubernetesRelease>(
+            "delete the outdated KubernetesRelease",
+            &name,
+            Duration::MAX,
+        )?;
     }
-    let changed = kubectl.apply("create the KubernetesRelease", &Manifest::Text(new.to_string()))?;
-    Ok(Outcome::new(!changed.is_empty(), format!("KubernetesRelease {name}")))
+    let changed = api.apply("create the KubernetesRelease", &[manifest])?;
+    Ok(Outcome::new(changed > 0, format!("KubernetesRelease {name}")))
 }
 
 struct UpRun<'a> {
@@ -153,7 +171,7 @@ struct UpRun<'a> {
     /// The directory of the seed's programs.
     bin_dir: PathBuf,
     settings: &'a Settings,
-    kubectl: Kubectl,
+    api: SeedApi,
     options: &'a UpOptions,
     progress: &'a mut dyn ProgressReporter,
     /// Names of the units that this run started, except the operator's.
@@ -177,14 +195,14 @@ impl UpRun<'_> {
         if let Some(dir) = self.options.crds.clone() {
             self.step("crds", |run| run.crds(&dir))?;
         }
-        if let Some(file) = self.options.rbac.clone() {
-            self.step("rbac", |run| run.rbac(file))?;
+        if let Some(dir) = self.options.rbac.clone() {
+            self.step("rbac", |run| run.rbac(&dir))?;
         }
         if !self.options.releases.is_empty() {
             self.step("host", Self::host)?;
         }
         for dir in self.options.releases.clone() {
-            self.step("release", |run| apply_release(run.instance, &run.kubectl, &dir))?;
+            self.step("release", |run| apply_release(run.instance, &run.api, &dir))?;
         }
         if let Some(program) = self.options.operator.clone() {
             self.step("operator", |run| run.operator(&program))?;
@@ -304,54 +322,55 @@ impl UpRun<'_> {
     fn api_server(&mut self) -> Result<Outcome> {
         let changed =
             self.started_units.iter().any(|unit| !libvirt::is_daemon(unit) && unit != SIMULATOR_UNIT);
-        control_plane::wait_until_ready(self.instance, &self.kubectl)?;
+        control_plane::wait_until_ready(self.instance, &self.api)?;
         if self.settings.mode == LibvirtMode::System {
-            libvirt_cleanup::record_seed_uid(self.instance, &self.kubectl)?;
+            libvirt_cleanup::record_seed_uid(self.instance, &self.api)?;
         }
         kubeconfig::write_seed(self.instance, self.settings)?;
-        let version = self.kubectl.json("read the seed's version", &["version"])?;
-        let version = version["serverVersion"]["gitVersion"].as_str().unwrap_or("unknown").to_owned();
+        let version = self.api.version()?;
         let port = self.settings.api_port();
         Ok(Outcome::new(changed, format!("kube-apiserver {version} ready on 127.0.0.1:{port}")))
     }
 
     fn crds(&mut self, dir: &Path) -> Result<Outcome> {
-        let changed = self.apply("install the CRDs", &Manifest::Path(dir.to_owned()))?;
-        let established = self.kubectl.wait_for_crds(dir)?;
-        Ok(match changed.len() {
+        let crds = manifest_files::read_dir(dir)?;
+        let changed = self.api.apply("install the CRDs", &crds)?;
+        self.api.wait_for_crds(&crds)?;
+        let established = crds.len();
+        Ok(match changed {
             0 => Outcome::Unchanged(format!("{established} established")),
             number => Outcome::Changed(format!("{number} installed, {established} established")),
         })
     }
 
-    fn rbac(&mut self, dir: PathBuf) -> Result<Outcome> {
-        let changed = self.apply("install the operator's roles", &Manifest::Kustomization(dir))?;
+    fn rbac(&mut self, dir: &Path) -> Result<Outcome> {
+        let purpose = "install the operator's roles";
+        let text = Kubectl::new(self.instance, self.settings).kustomize(purpose, dir)?;
+        let changed = self.api.apply(purpose, &manifest_files::parse(&text, dir)?)?;
         let user = credentials::OPERATOR_USER;
-        Ok(Outcome::new(
-            !changed.is_empty(),
-            format!("user {user} has only the ClusterRole of the same name"),
-        ))
+        Ok(Outcome::new(changed > 0, format!("user {user} has only the ClusterRole of the same name")))
     }
 
     fn host(&mut self) -> Result<Outcome> {
         let Some(machines) = &self.settings.machines else {
             let host = manifests::simulated_host(self.instance, self.settings);
             let changed = self.apply_host(host)?;
-            return Ok(Outcome::new(!changed.is_empty(), "HypervisorHost local, simulated".to_owned()));
+            return Ok(Outcome::new(changed, "HypervisorHost local, simulated".to_owned()));
         };
         let host = manifests::local_host(self.instance, self.settings, machines.type_);
         let changed = self.apply_host(host)?;
         let what = format!("HypervisorHost local with {} ({})", machines.type_, machines.reason);
-        Ok(Outcome::new(!changed.is_empty(), what))
+        Ok(Outcome::new(changed, what))
     }
 
-    /// Applies the fields of the host that nobody else has set.
-    fn apply_host(&mut self, mut host: Value) -> Result<Vec<String>> {
-        let existing = self.kubectl.find_with_managers("hypervisorhost", manifests::LOCAL_HOST)?;
+    /// Applies the fields of the host that nobody else has set. Returns true if the host has changed.
+    fn apply_host(&self, mut host: DynamicObject) -> Result<bool> {
+        let existing =
+            self.api.find::<HypervisorHost>("read the hypervisorhost local", manifests::LOCAL_HOST)?;
         if let Some(existing) = existing {
-            field_owners::leave_to_others(&mut host, &existing, FIELD_MANAGER);
+            field_owners::leave_to_others(&mut host.data, existing.meta(), FIELD_MANAGER);
         }
-        self.apply("create the HypervisorHost", &Manifest::Text(host.to_string()))
+        Ok(self.api.apply("create the HypervisorHost", &[host])? > 0)
     }
 
     /// Starts the process that makes names of clusters resolve on this machine, unless the instance's DNS server does that alone.
@@ -405,7 +424,7 @@ impl UpRun<'_> {
 
     fn start_argocd(&mut self, gitops: &GitOps) -> Result<Outcome> {
         argocd::record(self.instance, Some(&gitops.repository))?;
-        let applied = argocd_objects::apply(&self.kubectl, gitops)?;
+        let applied = argocd_objects::apply(&self.api, gitops)?;
         argocd::close_metrics_port(self.instance, self.settings)?;
         let started = self.supervise(&argocd::units(self.instance, self.settings, gitops)?)?;
         let what = format!(
@@ -418,7 +437,7 @@ impl UpRun<'_> {
 
     fn remove_argocd(&mut self) -> Result<Outcome> {
         argocd::stop(self.instance, self.settings)?;
-        argocd_objects::delete(&self.kubectl)?;
+        argocd_objects::delete(&self.api)?;
         argocd::record(self.instance, None)?;
         Ok(Outcome::Changed("removed Argo CD; its clusters and their applications stay".to_owned()))
     }
@@ -459,11 +478,5 @@ impl UpRun<'_> {
             supervisor.ensure(&program)?;
         }
         Ok(if is_current { changed } else { units.iter().map(|unit| unit.name.clone()).collect() })
-    }
-
-    fn apply(&mut self, purpose: &str, manifest: &Manifest) -> Result<Vec<String>> {
-        let changed = self.kubectl.apply(purpose, manifest)?;
-        self.changed |= !changed.is_empty();
-        Ok(changed)
     }
 }

@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-use serde_json::{Value, json};
+use seedbed_crds::{HttpProxy, TrustedCa};
 
 /// The directory for certificate authorities that an administrator adds to a Debian system.
 const LOCAL_CA_DIR: &str = "/usr/local/share/ca-certificates";
@@ -47,16 +47,14 @@ fn usable_proxy(read: impl Fn(&str) -> Option<String>) -> BTreeMap<String, Strin
 }
 
 /// Returns the field `containerd.proxy` of a `HypervisorHost`, if this machine uses a proxy.
-pub(crate) fn proxy() -> Option<Value> {
+pub(crate) fn proxy() -> Option<HttpProxy> {
     let variables = proxy_variables();
     let no_proxy = variables.get("NO_PROXY").map(String::as_str).unwrap_or_default();
-    let mut proxy = json!({"noProxy": hosts_in(no_proxy)});
-    for (field, name) in [("http", "HTTP_PROXY"), ("https", "HTTPS_PROXY")] {
-        if let Some(url) = variables.get(name) {
-            proxy[field] = json!(url);
-        }
-    }
-    (!variables.is_empty()).then_some(proxy)
+    (!variables.is_empty()).then(|| HttpProxy {
+        http: variables.get("HTTP_PROXY").cloned(),
+        https: variables.get("HTTPS_PROXY").cloned(),
+        no_proxy: hosts_in(no_proxy).into_iter().map(str::to_owned).collect(),
+    })
 }
 
 /// Returns the entries of `NO_PROXY` that can name a host. Lists that were copied from a browser also have others, such as `<local>`,
@@ -68,9 +66,9 @@ fn hosts_in(no_proxy: &str) -> Vec<&str> {
 }
 
 /// Returns the field `containerd.trustedCAs` of a `HypervisorHost`: the authorities that were added to this machine.
-pub(crate) fn trusted_cas() -> Vec<Value> {
+pub(crate) fn trusted_cas() -> Vec<TrustedCa> {
     let authorities = within_limits(authorities_in(LOCAL_CA_DIR), || authorities_in(PUBLIC_CA_DIR));
-    authorities.into_iter().map(|(name, pem)| json!({"name": name, "pem": pem})).collect()
+    authorities.into_iter().map(|(name, pem)| TrustedCa { name, pem }).collect()
 }
 
 /// Certificates in PEM format, by the name of their file.
