@@ -35,6 +35,7 @@ mod port;
 pub mod quantity;
 mod settings;
 mod upgrade_checks;
+mod version;
 
 pub use addon::Addon;
 pub use api_server::{AdmissionPlugins, ApiServer, Audit, EncryptionAtRest, OidcIssuer};
@@ -93,6 +94,7 @@ pub use upgrade_checks::{
     CheckJobStatus, HttpGetCheck, HttpScheme, JobCheck, JobTemplate, JobTemplateMetadata, PodRestarts,
     RequestCounts, ServiceTarget, SoakBaseline, UpgradeCheck,
 };
+pub use version::Version;
 
 /// Returns all custom resource definitions, as they are installed.
 pub fn crds() -> Vec<CustomResourceDefinition> {

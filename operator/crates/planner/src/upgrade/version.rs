@@ -1,6 +1,6 @@
 //! Kubernetes versions and the version skew policy: <https://kubernetes.io/releases/version-skew-policy/>.
 
-use std::fmt;
+pub use seedbed_crds::Version;
 
 /// How many minor versions a kubelet can be older than its API server.
 pub const MAX_KUBELET_SKEW: u32 = 3;
@@ -16,35 +16,6 @@ pub fn untested_warning(minor: u32) -> Option<String> {
             "Kubernetes 1.{minor} is newer than 1.{NEWEST_TESTED_MINOR}, the newest version that this Seedbed version was tested with: if the cluster fails, update Seedbed or use 1.{NEWEST_TESTED_MINOR}"
         )
     })
-}
-
-/// A Kubernetes version. Pre-release and build suffixes are ignored.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Version {
-    pub major: u32,
-    pub minor: u32,
-    pub patch: u32,
-}
-
-impl Version {
-    /// Parses a version such as `v1.35.4` or `v1.35.4+build`.
-    pub fn parse(text: &str) -> Option<Self> {
-        let numbers = text.strip_prefix('v')?.split(['-', '+']).next()?;
-        let mut numbers = numbers.split('.').map(|number| number.parse::<u32>().ok());
-        let version = Self { major: numbers.next()??, minor: numbers.next()??, patch: numbers.next()?? };
-        numbers.next().is_none().then_some(version)
-    }
-
-    /// Returns major and minor version, such as `1.35`.
-    pub fn minor_version(self) -> String {
-        format!("{}.{}", self.major, self.minor)
-    }
-}
-
-impl fmt::Display for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "v{}.{}.{}", self.major, self.minor, self.patch)
-    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,19 +85,6 @@ mod tests {
 
     fn v(text: &str) -> Version {
         Version::parse(text).unwrap()
-    }
-
-    #[rstest]
-    #[case("v1.35.4", Some((1, 35, 4)))]
-    #[case("v1.36.0-alpha.1+build", Some((1, 36, 0)))]
-    #[case("v1.35.4+k3s1", Some((1, 35, 4)))]
-    #[case("1.35.4", None)]
-    #[case("v1.35", None)]
-    #[case("v1.35.4.1", None)]
-    #[case("v1.x.4", None)]
-    fn versions_are_read(#[case] text: &str, #[case] expected: Option<(u32, u32, u32)>) {
-        let found = Version::parse(text).map(|v| (v.major, v.minor, v.patch));
-        assert_eq!(found, expected);
     }
 
     #[rstest]
