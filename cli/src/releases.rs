@@ -2,7 +2,8 @@
 
 use std::{fmt, str::FromStr};
 
-use seedbed_planner::upgrade::{Version, version::untested_warning};
+use seedbed_crds::Version;
+use seedbed_planner::upgrade::version::untested_warning;
 
 use crate::console::Console;
 
@@ -20,13 +21,12 @@ impl FromStr for Wanted {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let text = without_k3s(text);
-        let numbers: Result<Vec<u32>, _> =
-            text.strip_prefix('v').unwrap_or(text).split('.').map(str::parse).collect();
-        match numbers.as_deref() {
-            Ok(&[1, minor, ..]) if minor < OLDEST_MINOR => Err(format!("expected 1.{OLDEST_MINOR} or later")),
-            Ok(&[1, minor]) => Ok(Self { minor, patch: None }),
-            Ok(&[1, minor, patch]) => Ok(Self { minor, patch: Some(patch) }),
+        match Version::numbers(without_k3s(text)).as_deref() {
+            Some(&[1, minor, ..]) if minor < OLDEST_MINOR => {
+                Err(format!("expected 1.{OLDEST_MINOR} or later"))
+            }
+            Some(&[1, minor]) => Ok(Self { minor, patch: None }),
+            Some(&[1, minor, patch]) => Ok(Self { minor, patch: Some(patch) }),
             _ => Err("expected a version such as 1.35 or v1.35.4".to_owned()),
         }
     }
@@ -44,13 +44,7 @@ pub(crate) fn version_of_image(image: &str) -> Result<Option<&str>, &'static str
     let tag = ["kindest/node:", "rancher/k3s:"].iter().find_map(|repository| name.split_once(repository));
     match without_k3s(tag.map_or(image.trim_start_matches('+'), |(_, tag)| tag)) {
         "latest" | "stable" | "rancher/k3s" => Ok(None),
-        version
-            if version
-                .strip_prefix("v1.")
-                .is_some_and(|rest| rest.split('.').all(|part| part.parse::<u32>().is_ok())) =>
-        {
-            Ok(Some(version))
-        }
+        version if version.starts_with("v1.") && Version::numbers(version).is_some() => Ok(Some(version)),
         _ => Err(
             "nodes run Seedbed's guest image, so only the version is taken from images such as kindest/node:v1.35.4 or rancher/k3s:v1.35.4-k3s1: choose the Kubernetes version with --version, and add files to nodes with spec.files",
         ),

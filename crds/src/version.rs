@@ -16,10 +16,14 @@ pub struct Version {
 impl Version {
     /// Parses a version such as `v1.35.4` or `v1.35.4+build`.
     pub fn parse(text: &str) -> Option<Self> {
-        let numbers = text.strip_prefix('v')?.split(['-', '+']).next()?;
-        let mut numbers = numbers.split('.').map(|number| number.parse::<u32>().ok());
-        let version = Self { major: numbers.next()??, minor: numbers.next()??, patch: numbers.next()?? };
-        numbers.next().is_none().then_some(version)
+        let plain = text.split(['-', '+']).next().filter(|plain| plain.starts_with('v'))?;
+        let [major, minor, patch] = Self::numbers(plain)?.try_into().ok()?;
+        Some(Self { major, minor, patch })
+    }
+
+    /// Returns the numbers of a version that may be incomplete, such as `1.35` or `v1.35.4`. A suffix is invalid.
+    pub fn numbers(text: &str) -> Option<Vec<u32>> {
+        text.strip_prefix('v').unwrap_or(text).split('.').map(|number| number.parse().ok()).collect()
     }
 
     /// Returns major and minor version, such as `1.35`.
@@ -50,6 +54,15 @@ mod tests {
             ("v1.x.4", None),
         ] {
             assert_eq!(Version::parse(text).map(|v| (v.major, v.minor, v.patch)), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn numbers_need_no_prefix_and_allow_no_suffix() {
+        assert_eq!(Version::numbers("1.35"), Some(vec![1, 35]));
+        assert_eq!(Version::numbers("v1.35.4"), Some(vec![1, 35, 4]));
+        for wrong in ["", "latest", "1.35.", "v1.13.1-own", "v1.35.4+k3s1"] {
+            assert_eq!(Version::numbers(wrong), None, "{wrong}");
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
+use seedbed_crds::Version;
 use seedbed_simulated_apiserver::{Kind, Kinds, Preconditions, Selector, Store, Subresource};
 use serde_json::{Value, json};
 
@@ -148,8 +149,8 @@ fn set_etcd_arguments(etcd: &mut Value, name: &str, address: &str) {
 /// Returns an etcd version for a Kubernetes version. It is correct for the versions in the tests and an extrapolation
 /// for others.
 fn etcd_tag(version: &str) -> String {
-    let minor = version.split('.').nth(1).and_then(|minor| minor.parse().ok());
-    format!("3.6.{}-0", minor.unwrap_or(0_u32).saturating_sub(29))
+    let minor = Version::parse(version).map_or(0, |version| version.minor);
+    format!("3.6.{}-0", minor.saturating_sub(29))
 }
 
 /// Creates the mirror pod of a static pod.

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use seedbed_crds::Version;
+
 use super::{CONNECT_TIMEOUT, JobRun, SimulatedMachines};
 use crate::cluster;
 
@@ -72,6 +74,6 @@ impl SimulatedMachines {
 
 /// Returns the major and minor version.
 fn minor(version: &str) -> Option<(u32, u32)> {
-    let mut numbers = version.trim_start_matches('v').split('.').map(str::parse);
-    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+    let numbers = Version::numbers(version)?;
+    Some((*numbers.first()?, *numbers.get(1)?))
 }

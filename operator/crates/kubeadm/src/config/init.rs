@@ -1,6 +1,6 @@
 //! Renders the configuration of `kubeadm init`.
 
-use seedbed_crds::{KubeadmDocument, KubeadmPatch, TimingProfile};
+use seedbed_crds::{KubeadmDocument, KubeadmPatch, TimingProfile, Version};
 use seedbed_guest_agent::GuestFile;
 use seedbed_pki::{token::BootstrapToken, yaml};
 use serde_json::{Map, Value, json};
@@ -187,9 +187,7 @@ fn component(settings: Vec<(&str, &str)>, timing: TimingProfile) -> Option<Value
 
 /// Returns true if kubeadm of this version deploys etcd 3.6 or later, which it does since Kubernetes 1.34.
 fn has_etcd_3_6(kubernetes_version: &str) -> bool {
-    let mut numbers =
-        kubernetes_version.trim_start_matches('v').split('.').map_while(|part| part.parse::<u32>().ok());
-    (numbers.next(), numbers.next()) >= (Some(1), Some(34))
+    Version::parse(kubernetes_version).is_some_and(|version| (version.major, version.minor) >= (1, 34))
 }
 
 fn dedup(names: &[String]) -> Vec<&String> {

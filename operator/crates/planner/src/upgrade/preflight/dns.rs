@@ -1,6 +1,6 @@
 //! Checks that kubeadm can upgrade CoreDNS, which it does after the point of no return.
 
-use seedbed_crds::PreflightCheck;
+use seedbed_crds::{PreflightCheck, Version};
 
 use super::{Findings, PreflightInput};
 
@@ -23,8 +23,7 @@ fn tag(image: &str) -> Option<&str> {
 }
 
 fn is_version(tag: &str) -> bool {
-    let mut numbers = tag.trim_start_matches('v').split('.');
-    numbers.clone().count() == 3 && numbers.all(|number| number.parse::<u32>().is_ok())
+    Version::numbers(tag).is_some_and(|numbers| numbers.len() == 3)
 }
 
 #[cfg(test)]
