@@ -10,13 +10,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use kube::ResourceExt as _;
 use nix::unistd::geteuid;
+use seedbed_agent_protocol::{
+    self as protocol, EXEC, EXEC_STATUS, Exec, Output, Process, ProtocolError, Status,
+};
 use seedbed_crds::{DevMachine, PowerState, conditions::condition};
 use seedbed_planner::names;
 use seedbed_seed::Instance;
-use serde_json::{Value, json};
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::pod;
 use crate::{
@@ -224,30 +226,43 @@ impl<'a> Node<'a> {
     }
 
     async fn through_agent(&self, instance: &Instance, program: &[String]) -> Result<Finished, Error> {
-        let call = |name: &str, arguments: Value| {
-            let request = json!({"execute": name, "arguments": arguments}).to_string();
-            let Finished { output, errors, .. } =
-                finish(self.virsh(instance, "qemu-agent-command")?.args(["--cmd", &request]))?;
-            let mut reply: Value = serde_json::from_slice(&output)
-                .map_err(|_| self.problem(String::from_utf8_lossy(&errors).trim()))?;
-            Ok::<_, Error>(reply["return"].take())
-        };
         let line = self.with_environment(program);
-        let started =
-            call("guest-exec", json!({"path": line.first(), "arg": line.get(1..), "capture-output": true}))?;
+        let process: Process = self.send_to_agent(instance, EXEC, Exec::new(&line[0], &line[1..], &[]))?;
         let deadline = Instant::now() + AGENT_TIMEOUT;
         while Instant::now() < deadline {
-            let status = call("guest-exec-status", json!({"pid": started["pid"]}))?;
-            if status["exited"] == true {
-                let bytes = |field: &str| {
-                    STANDARD.decode(status[field].as_str().unwrap_or_default()).unwrap_or_default()
-                };
-                let code = status["exitcode"].as_u64().and_then(|code| code.try_into().ok()).unwrap_or(1);
-                return Ok(Finished { output: bytes("out-data"), errors: bytes("err-data"), code });
+            let status: Status = self.send_to_agent(instance, EXEC_STATUS, process)?;
+            if let Some(Output { exit, stdout, stderr }) =
+                status.into_output().map_err(|error| self.invalid_response(&error))?
+            {
+                let code = exit.code().and_then(|code| code.try_into().ok()).unwrap_or(1);
+                return Ok(Finished { output: stdout, errors: stderr, code });
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
         Err(self.problem("the command timed out after two minutes"))
+    }
+
+    fn send_to_agent<R: DeserializeOwned>(
+        &self,
+        instance: &Instance,
+        command: &str,
+        arguments: impl Serialize,
+    ) -> Result<R, Error> {
+        let request =
+            protocol::encode(command, arguments).map_err(|error| self.problem(&error.to_string()))?;
+        let Finished { output, errors, .. } =
+            finish(self.virsh(instance, "qemu-agent-command")?.args(["--cmd", &request]))?;
+        protocol::decode(&String::from_utf8_lossy(&output)).map_err(|error| {
+            // If there is no response, virsh says why.
+            match String::from_utf8_lossy(&errors).trim() {
+                "" => self.invalid_response(&error),
+                cause => self.problem(cause),
+            }
+        })
+    }
+
+    fn invalid_response(&self, error: &ProtocolError) -> Error {
+        self.problem(&format!("invalid response from the guest agent: {error}"))
     }
 }
 

@@ -3,9 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde::{Deserialize, Serialize};
+use seedbed_agent_protocol::{EXEC, EXEC_STATUS, Exec, Exit, Output, Process, Status};
 
 use crate::{Guest, GuestError};
 
@@ -53,34 +51,14 @@ pub struct CommandOutput {
     pub stderr: Vec<u8>,
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "kebab-case")]
-struct ExecArguments<'a> {
-    path: &'a str,
-    arg: &'a [String],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    input_data: Option<String>,
-    capture_output: bool,
-}
-
-#[derive(Deserialize)]
-struct Started {
-    pid: i64,
-}
-
-#[derive(Serialize)]
-struct Pid {
-    pid: i64,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct Status {
-    exited: bool,
-    exitcode: Option<i32>,
-    signal: Option<i32>,
-    out_data: Option<String>,
-    err_data: Option<String>,
+impl From<Output> for CommandOutput {
+    fn from(Output { exit, stdout, stderr }: Output) -> Self {
+        let exit_code = match exit {
+            Exit::Code(code) => code,
+            Exit::Signal(signal) => 128 + signal,
+        };
+        Self { exit_code, stdout, stderr }
+    }
 }
 
 impl Guest {
@@ -93,21 +71,16 @@ impl Guest {
                 expected: format!("at most {MAX_INPUT_BYTES} bytes"),
             });
         }
-        let arguments = ExecArguments {
-            path: &command.path,
-            arg: &command.arguments,
-            input_data: (!command.input.is_empty()).then(|| STANDARD.encode(&command.input)),
-            capture_output: true,
-        };
-        let started: Started = self.command("guest-exec", arguments).await?;
+        let process: Process =
+            self.command(EXEC, Exec::new(&command.path, &command.arguments, &command.input)).await?;
         let mut delay = INITIAL_DELAY;
         let mut waited = Duration::ZERO;
         loop {
             self.sleep.sleep(delay).await;
             waited += delay;
-            let status: Status = self.command("guest-exec-status", Pid { pid: started.pid }).await?;
-            if status.exited {
-                return self.output(status);
+            let status: Status = self.command(EXEC_STATUS, process).await?;
+            if let Some(output) = status.into_output().map_err(|error| self.violation(EXEC_STATUS, &error))? {
+                return Ok(output.into());
             }
             if waited >= command.timeout {
                 return Err(GuestError::Unfinished {
@@ -118,24 +91,5 @@ impl Guest {
             }
             delay = (delay * 2).min(MAX_DELAY);
         }
-    }
-
-    fn output(&self, status: Status) -> Result<CommandOutput, GuestError> {
-        let malformed = |reason: String| GuestError::Malformed {
-            domain: self.domain.clone(),
-            command: "guest-exec-status".to_owned(),
-            reason,
-        };
-        let decode = |data: Option<String>| {
-            STANDARD.decode(data.unwrap_or_default()).map_err(|error| malformed(error.to_string()))
-        };
-        let exit_code = match (status.exitcode, status.signal) {
-            (Some(code), _) => code,
-            (None, Some(signal)) => 128 + signal,
-            (None, None) => {
-                return Err(malformed("the response has neither an exit code nor a signal".to_owned()));
-            }
-        };
-        Ok(CommandOutput { exit_code, stdout: decode(status.out_data)?, stderr: decode(status.err_data)? })
     }
 }

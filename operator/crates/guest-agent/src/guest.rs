@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use seedbed_agent_protocol::{ProtocolError, decode, encode};
 use seedbed_hypervisor::{Hypervisor, Owner};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -45,12 +46,6 @@ impl std::fmt::Debug for Guest {
     }
 }
 
-#[derive(Serialize)]
-struct Command<'a, A> {
-    execute: &'a str,
-    arguments: A,
-}
-
 impl Guest {
     /// Succeeds if the guest agent responds.
     pub async fn ping(&self) -> Result<(), GuestError> {
@@ -63,20 +58,16 @@ impl Guest {
         command: &str,
         arguments: impl Serialize,
     ) -> Result<R, GuestError> {
-        let malformed = |reason: String| GuestError::Malformed {
+        let text = encode(command, arguments).map_err(|error| self.violation(command, &error))?;
+        let answer = self.host.agent_command(&self.domain, &self.owner, &text, COMMAND_TIMEOUT).await?;
+        decode(&answer).map_err(|error| self.violation(command, &error))
+    }
+
+    pub(crate) fn violation(&self, command: &str, error: &ProtocolError) -> GuestError {
+        GuestError::Malformed {
             domain: self.domain.clone(),
             command: command.to_owned(),
-            reason,
-        };
-        let text = serde_json::to_string(&Command { execute: command, arguments })
-            .map_err(|error| malformed(format!("cannot serialize the command: {error}")))?;
-        let answer = self.host.agent_command(&self.domain, &self.owner, &text, COMMAND_TIMEOUT).await?;
-        let mut answer: Value =
-            serde_json::from_str(&answer).map_err(|error| malformed(error.to_string()))?;
-        let value = answer
-            .get_mut("return")
-            .map(Value::take)
-            .ok_or_else(|| malformed("the field \"return\" is missing".to_owned()))?;
-        serde_json::from_value(value).map_err(|error| malformed(error.to_string()))
+            reason: error.to_string(),
+        }
     }
 }

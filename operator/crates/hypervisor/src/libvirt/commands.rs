@@ -3,9 +3,11 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde_json::{Value, json};
+use seedbed_agent_protocol::{
+    EXEC, EXEC_STATUS, Exec, Exit, Output, Process, ProtocolError, Status, decode, encode,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use virt::domain::Domain;
 
 use super::session::Session;
@@ -23,8 +25,8 @@ impl Session {
         script: &str,
         arguments: &[&str],
     ) -> Result<(), HypervisorError> {
-        let pid = self.start_in_guest(name, domain, script, arguments)?;
-        self.wait_in_guest(name, domain, &pid, Instant::now() + COMMAND_TIMEOUT)
+        let process = self.start_in_guest(name, domain, script, arguments)?;
+        self.wait_in_guest(name, domain, process, Instant::now() + COMMAND_TIMEOUT)
     }
 
     pub(super) fn start_in_guest(
@@ -33,39 +35,31 @@ impl Session {
         domain: &Domain,
         script: &str,
         arguments: &[&str],
-    ) -> Result<Value, HypervisorError> {
+    ) -> Result<Process, HypervisorError> {
         let arguments: Vec<&str> =
             ["-c", script, "sh"].into_iter().chain(arguments.iter().copied()).collect();
-        let command = json!({
-            "execute": "guest-exec",
-            "arguments": {"path": "/bin/sh", "arg": arguments, "capture-output": true},
-        });
-        let answer = self.guest_agent_return(name, domain, &command)?;
-        Ok(answer["pid"].clone())
+        self.send_to_agent(name, domain, EXEC, Exec::new("/bin/sh", &arguments, &[]))
     }
 
     pub(super) fn wait_in_guest(
         &self,
         name: &str,
         domain: &Domain,
-        pid: &Value,
+        process: Process,
         deadline: Instant,
     ) -> Result<(), HypervisorError> {
-        let command = json!({"execute": "guest-exec-status", "arguments": {"pid": pid}});
         loop {
-            let status = self.guest_agent_return(name, domain, &command)?;
-            if status["exited"] == true {
-                return match status["exitcode"].as_i64() {
-                    Some(0) => Ok(()),
-                    code => Err(self.operation_failed(format!(
+            let status: Status = self.send_to_agent(name, domain, EXEC_STATUS, process)?;
+            match status.into_output().map_err(|error| self.invalid_response(name, &error))? {
+                Some(Output { exit: Exit::Code(0), .. }) => return Ok(()),
+                Some(Output { exit, stderr, .. }) => {
+                    return Err(self.operation_failed(format!(
                         "a command in machine {name} exited with status {}: {}",
-                        code.unwrap_or(-1),
-                        String::from_utf8_lossy(
-                            &STANDARD.decode(status["err-data"].as_str().unwrap_or("")).unwrap_or_default()
-                        )
-                        .trim()
-                    ))),
-                };
+                        exit.code().unwrap_or(-1),
+                        String::from_utf8_lossy(&stderr).trim()
+                    )));
+                }
+                None => {}
             }
             if Instant::now() >= deadline {
                 return Err(HypervisorError::TimedOut {
@@ -77,15 +71,19 @@ impl Session {
         }
     }
 
-    fn guest_agent_return(
+    fn send_to_agent<R: DeserializeOwned>(
         &self,
         name: &str,
         domain: &Domain,
-        command: &Value,
-    ) -> Result<Value, HypervisorError> {
-        let answer =
-            (self.machine_type.agent_command)(self, name, domain, &command.to_string(), COMMAND_TIMEOUT)?;
-        let answer: Value = serde_json::from_str(&answer).unwrap_or_default();
-        Ok(answer["return"].clone())
+        command: &str,
+        arguments: impl Serialize,
+    ) -> Result<R, HypervisorError> {
+        let text = encode(command, arguments).map_err(|error| self.operation_failed(error.to_string()))?;
+        let answer = (self.machine_type.agent_command)(self, name, domain, &text, COMMAND_TIMEOUT)?;
+        decode(&answer).map_err(|error| self.invalid_response(name, &error))
+    }
+
+    fn invalid_response(&self, name: &str, error: &ProtocolError) -> HypervisorError {
+        self.operation_failed(format!("invalid response from the guest agent of machine {name}: {error}"))
     }
 }

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use seedbed_agent_protocol::Process;
 use uuid::Uuid;
 use virt::domain::Domain;
 
@@ -33,10 +33,10 @@ impl Session {
         let scripts = self.in_parallel(guests, |(name, domain)| {
             self.start_in_guest(name, domain, include_str!("freeze.sh"), &[&folder, &seconds])
         });
-        let started: Vec<(&str, &Domain, &Value)> = guests
+        let started: Vec<(&str, &Domain, Process)> = guests
             .iter()
             .zip(&scripts)
-            .filter_map(|((name, domain), pid)| Some((*name, *domain, pid.as_ref().ok()?)))
+            .filter_map(|((name, domain), pid)| Some((*name, *domain, *pid.as_ref().ok()?)))
             .collect();
         let done = scripts
             .iter()
@@ -49,7 +49,7 @@ impl Session {
             .and_then(|()| work());
         let thawed = self.for_all(&started, |(name, domain, pid)| {
             self.run_in_guest(name, domain, THAW, &[&folder])?;
-            self.wait_in_guest(name, domain, pid, Instant::now() + COMMAND_TIMEOUT)
+            self.wait_in_guest(name, domain, *pid, Instant::now() + COMMAND_TIMEOUT)
         });
         tracing::info!(
             guests = guests.len(),
