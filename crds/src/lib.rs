@@ -26,6 +26,7 @@ mod kubernetes_release;
 mod label_selector;
 mod labels;
 pub mod lifetime;
+mod machine_type;
 mod mount;
 mod network_access;
 mod node_pool;
@@ -83,6 +84,7 @@ pub use kubernetes_release::{
     KubernetesReleaseStatus, ReleaseComponents, ReleaseHostStatus,
 };
 pub use label_selector::{LabelOperator, LabelRequirement, LabelSelector};
+pub use machine_type::MachineType;
 pub use mount::Mount;
 pub use network_access::{HostAlias, Peer};
 pub use node_pool::{IntOrPercent, NodePool, NodePoolSpec, NodePoolStatus, RolloutStrategy, UpgradeStrategy};

@@ -15,7 +15,7 @@ use nix::unistd::geteuid;
 use seedbed_agent_protocol::{
     self as protocol, EXEC, EXEC_STATUS, Exec, Output, Process, ProtocolError, Status,
 };
-use seedbed_crds::{DevMachine, PowerState, conditions::condition};
+use seedbed_crds::{DevMachine, MachineType, PowerState, conditions::condition};
 use seedbed_planner::names;
 use seedbed_seed::Instance;
 use serde::{Serialize, de::DeserializeOwned};
@@ -58,7 +58,7 @@ impl<'a> Node<'a> {
     pub(crate) fn new(seed: &'a SeedCluster, machine: DevMachine) -> Result<Self, Error> {
         let status = machine.status.clone().unwrap_or_default();
         let node = Self { seed, machine };
-        if status.type_.as_deref() == Some("simulated") {
+        if node.machine.machine_type() == Some(MachineType::Simulated) {
             return Err(node.problem("it is simulated, so it cannot run commands"));
         }
         if status.power_state != Some(PowerState::Running) {
@@ -78,7 +78,7 @@ impl<'a> Node<'a> {
     }
 
     pub(super) fn is_container(&self) -> bool {
-        self.machine.status.as_ref().is_some_and(|status| status.type_.as_deref() == Some("lxc"))
+        self.machine.machine_type().is_some_and(MachineType::is_container)
     }
 
     fn has_kubelet(&self) -> bool {

@@ -148,7 +148,7 @@ pub(super) async fn import(
     console.print_step("verified", &what);
     let host = host(seed, LOCAL_HOST).await?;
     let kind = |containers| if containers { "container machines" } else { "virtual machines" };
-    let has_containers = host.spec.type_name() == "lxc";
+    let has_containers = host.spec.machine_type().is_container();
     if contents.shares_kernel != has_containers {
         return Err(Error::message(format!(
             "{what} is a snapshot of {}, but this instance runs {}: import it into an instance with the same machine type (`up --machines`)",
