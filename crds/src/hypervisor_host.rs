@@ -190,12 +190,7 @@ fn default_orphan_grace() -> i64 {
 impl HypervisorHostSpec {
     /// Returns the type of the host's machines: `kvm`, `qemu`, `lxc` or `simulated`.
     pub fn type_name(&self) -> &'static str {
-        match self.libvirt.as_ref().map(|libvirt| libvirt.domain_type) {
-            Some(DomainType::Kvm) => "kvm",
-            Some(DomainType::Qemu) => "qemu",
-            Some(DomainType::Lxc) => "lxc",
-            None => "simulated",
-        }
+        self.machine_type().name()
     }
 }
 
