@@ -9,6 +9,7 @@
 
 mod addon;
 mod api_server;
+mod built_in_addon;
 mod cidr;
 mod cluster_restore;
 mod cluster_snapshot;
@@ -40,6 +41,7 @@ mod version;
 
 pub use addon::Addon;
 pub use api_server::{AdmissionPlugins, ApiServer, Audit, EncryptionAtRest, OidcIssuer};
+pub use built_in_addon::BuiltInAddon;
 pub use cluster_restore::{
     ClusterRestore, ClusterRestoreSpec, ClusterRestoreStatus, ReservedCapacity, RestoreStage,
 };

@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
-use seedbed_crds::KubeadmDocument::{ClusterConfiguration, InitConfiguration, JoinConfiguration};
+use seedbed_crds::{
+    BuiltInAddon,
+    KubeadmDocument::{ClusterConfiguration, InitConfiguration, JoinConfiguration},
+};
 use serde_json::{Value, json};
 
 use super::{draft::Draft, kubeadm::Setting, source::Item, storage};
@@ -10,10 +13,10 @@ use crate::blueprint::push;
 
 /// What k3s brings along, and the add-ons that take its place.
 pub(super) const COMPONENTS: [(&str, &str); 4] = [
-    ("servicelb", "metallb"),
-    ("local-storage", "local-path-provisioner"),
-    ("metrics-server", "metrics-server"),
-    ("traefik", "traefik"),
+    ("servicelb", BuiltInAddon::MetalLb.name()),
+    ("local-storage", BuiltInAddon::LocalPathProvisioner.name()),
+    ("metrics-server", BuiltInAddon::MetricsServer.name()),
+    ("traefik", BuiltInAddon::Traefik.name()),
 ];
 
 /// Flags that a cluster of kubeadm does not need, with the reason.

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use seedbed_crds::KubeadmDocument::{
-    ClusterConfiguration, InitConfiguration, KubeProxyConfiguration, KubeletConfiguration,
+use seedbed_crds::{
+    BuiltInAddon,
+    KubeadmDocument::{
+        ClusterConfiguration, InitConfiguration, KubeProxyConfiguration, KubeletConfiguration,
+    },
 };
 use serde_json::json;
 
@@ -26,7 +29,7 @@ pub(super) fn read<'a>(mut file: Fields<'a>, computer: &Computer) -> Draft<'a> {
     let mut draft = Draft::new(if roles.is_empty() { vec![true] } else { roles }, list);
     draft.blueprint.name =
         file.take("name").text().filter(|name| !name.is_empty()).or_else(|| Some("kind".to_owned()));
-    draft.spec()["addons"] = json!([{"name": "local-path-provisioner"}]);
+    draft.spec()["addons"] = json!([{"name": BuiltInAddon::LocalPathProvisioner.name()}]);
     networking(file.take("networking").fields(), &mut draft);
     if let Some(apis) = joined(&file.take("runtimeConfig")) {
         draft.add(

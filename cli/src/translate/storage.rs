@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use seedbed_crds::BuiltInAddon;
 use serde_json::{Value, json};
 
 use crate::blueprint::Blueprint;
 
-const ADDON: &str = "local-path-provisioner";
+const ADDON: &str = BuiltInAddon::LocalPathProvisioner.name();
 pub(super) const OF_K3S: &str = "/var/lib/rancher/k3s/storage";
 const OF_KIND: &str = "/var/local-path-provisioner";
 const OF_ADDON: &str = "/opt/local-path-provisioner";

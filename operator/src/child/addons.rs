@@ -9,7 +9,7 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
-use seedbed_crds::{Addon, HttpProxy};
+use seedbed_crds::{Addon, BuiltInAddon, HttpProxy};
 use seedbed_kubeadm::job::ADMIN_KUBECONFIG;
 use seedbed_planner::addons::{AddonJob, REMOVAL};
 use seedbed_planner::ipam;
@@ -34,10 +34,6 @@ const IMAGE: &str = "registry.seedbed.invalid/seedbed/addons:v1";
 
 /// How long a Job may take. Each of its five attempts waits ten minutes for pods, but nothing else ends a Job whose pod never starts.
 const DEADLINE_SECONDS: u32 = 3600;
-
-/// The add-ons whose images `kubectl seedbed addon load` provides.
-const WITH_IMAGES: [&str; 6] =
-    ["flannel", "kube-network-policies", "local-path-provisioner", "metallb", "metrics-server", "traefik"];
 
 /// The certificate authorities that a node trusts, including `containerd.trustedCAs`. The image has none.
 const TRUSTED_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
@@ -186,7 +182,7 @@ async fn missing_image(
             "the add-on installer image {IMAGE} is not in any registry mirror of the nodes: run `kubectl seedbed up` to load it"
         )));
     }
-    if !WITH_IMAGES.contains(&addon.as_str()) {
+    if !BuiltInAddon::named(addon).is_some_and(BuiltInAddon::has_images) {
         return Ok(None);
     }
     let (pods, mut found) = (Api::<Pod>::namespaced(client.clone(), namespace), None);
@@ -285,12 +281,6 @@ mod tests {
         );
         assert_eq!(found("ghcr.io/flannel-io/flannel:v1", "ContainerCreating"), None);
         assert_eq!(found("web:dev", "ErrImagePull"), None);
-        for addon in WITH_IMAGES {
-            assert!(
-                include_str!("../../../artifacts/src/catalog/addons.rs").contains(&format!("\"{addon}\",")),
-                "{addon}"
-            );
-        }
     }
 
     #[test]

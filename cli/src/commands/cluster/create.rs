@@ -1,7 +1,7 @@
 //! The command `cluster create`.
 
 use kube::ResourceExt as _;
-use seedbed_crds::{CniType, DevCluster, NodePool, conditions::condition};
+use seedbed_crds::{BuiltInAddon, CniType, DevCluster, NodePool, conditions::condition};
 use seedbed_planner::upgrade::Version;
 use seedbed_seed::LOCAL_HOST;
 use serde_json::{Value, json};
@@ -23,15 +23,13 @@ use crate::{
     waiting::{Waiter, after_deletion},
 };
 
-const DEFAULT_ADDONS: [&str; 4] = ["metallb", "local-path-provisioner", "metrics-server", "traefik"];
-
 pub(super) async fn create(target: &Target, args: &CreateArgs, console: &Console) -> Result<(), Error> {
     let (stdout, console) =
         (console, &if args.output.format.is_some() { console.on_standard_error() } else { console.clone() });
     let blueprint = match &args.config {
         Some(file) => from_file(file, args, console)?,
         None => Blueprint {
-            spec: json!({"addons": DEFAULT_ADDONS.map(|name| json!({"name": name}))}),
+            spec: json!({"addons": BuiltInAddon::DEFAULTS.map(|addon| json!({"name": addon.name()}))}),
             ..Blueprint::default()
         },
     };
@@ -214,8 +212,8 @@ async fn load_images(seed: &SeedCluster, cluster: &DevCluster, console: &Console
         .addons
         .iter()
         .map(|addon| addon.name.as_str())
-        .find(|name| *name == seedbed_artifacts::Addon::NetworkPolicies.name());
-    let flannel = (cluster.spec.cni.type_ == CniType::Flannel).then_some("flannel");
+        .find(|name| *name == BuiltInAddon::NetworkPolicies.name());
+    let flannel = (cluster.spec.cni.type_ == CniType::Flannel).then_some(BuiltInAddon::Flannel.name());
     let names: Vec<String> = flannel.into_iter().chain(policies).map(str::to_owned).collect();
     if !names.is_empty()
         && instance.existing_settings()?.mode != seedbed_seed::LibvirtMode::None
