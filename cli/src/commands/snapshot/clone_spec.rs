@@ -1,11 +1,14 @@
 //! Writes the objects of a clone, without what was meant only for the source.
+//!
+//! The patterns name every field, so that a new one does not compile until somebody decides what a clone does with it. A clone inherits
+//! the fields that are bound to `_`.
 
 use std::collections::BTreeSet;
 
 use ipnet::Ipv4Net;
 use seedbed_crds::{
-    ClusterSource, DeletionPolicy, DevCluster, LocalReference, Mount, NodePool, NodePoolSpec, PoolSource,
-    lifetime,
+    ClusterSource, ControlPlane, DeletionPolicy, DevCluster, DevClusterSpec, LocalReference,
+    MachineResources, Mount, Network, NodePool, NodePoolSpec, PoolSource, lifetime,
 };
 use seedbed_planner::snapshot::Contents;
 
@@ -32,18 +35,58 @@ impl CloneOptions {
     /// Returns the cluster of the snapshot without what only one cluster can have, and without requests that were meant for the source.
     pub(super) fn cluster(&self, contents: &Contents, snapshot: &str, name: &str) -> DevCluster {
         let mut spec = contents.cluster.clone();
-        spec.source = Some(ClusterSource { snapshot_ref: LocalReference { name: snapshot.to_owned() } });
-        (spec.host_ref, spec.host_selector) = (Some(LocalReference { name: contents.host.clone() }), None);
-        (spec.network.node_cidr, spec.control_plane_endpoint) =
-            (self.node_cidr.map(|cidr| cidr.to_string()), None);
-        (spec.paused, spec.power_state, spec.control_plane.recover_from) = (false, None, None);
-        spec.ports.clear();
-        spec.network.peers.clear();
-        (spec.deletion_policy, spec.final_snapshot) = (DeletionPolicy::Delete, None);
-        spec.expire_after = spec.expire_after.filter(|_| self.keeps_expiry);
-        spec.control_plane.machine.mounts = self.mounts_instead_of(&spec.control_plane.machine.mounts);
-        if spec.version != contents.version {
-            (spec.version, spec.release_ref) = (contents.version.clone(), None);
+        let DevClusterSpec {
+            version,
+            release_ref,
+            host_ref,
+            host_selector,
+            source,
+            control_plane,
+            control_plane_endpoint,
+            network,
+            ports,
+            paused,
+            power_state,
+            expire_after,
+            deletion_policy,
+            final_snapshot,
+            host_aliases: _,
+            cni: _,
+            feature_gates: _,
+            api_server: _,
+            kubeadm: _,
+            containerd: _,
+            files: _,
+            pre_kubeadm_commands: _,
+            post_kubeadm_commands: _,
+            addons: _,
+            ssh: _,
+            machine_health_check: _,
+            hibernation: _,
+            upgrade: _,
+            upgrade_history_limit: _,
+        } = &mut spec;
+        let ControlPlane {
+            recover_from,
+            machine,
+            replicas: _,
+            local_volume_policy: _,
+            node_labels: _,
+            node_taints: _,
+            files: _,
+        } = control_plane;
+        let Network { node_cidr, peers, pod_cidr: _, service_cidr: _, dns_domain: _ } = network;
+        *source = Some(ClusterSource { snapshot_ref: LocalReference { name: snapshot.to_owned() } });
+        (*host_ref, *host_selector) = (Some(LocalReference { name: contents.host.clone() }), None);
+        (*node_cidr, *control_plane_endpoint) = (self.node_cidr.map(|cidr| cidr.to_string()), None);
+        (*paused, *power_state, *recover_from) = (false, None, None);
+        ports.clear();
+        peers.clear();
+        (*deletion_policy, *final_snapshot) = (DeletionPolicy::Delete, None);
+        *expire_after = expire_after.filter(|_| self.keeps_expiry);
+        self.adapt_machine(machine);
+        if *version != contents.version {
+            (*version, *release_ref) = (contents.version.clone(), None);
         }
         DevCluster::new(name, spec)
     }
@@ -57,11 +100,33 @@ impl CloneOptions {
         cluster: &str,
     ) -> NodePool {
         let suffix = old.strip_prefix(&format!("{}-", contents.name)).unwrap_or(old);
-        let source = Some(PoolSource { pool: old.to_owned() });
-        let mut spec =
-            NodePoolSpec { cluster_ref: LocalReference { name: cluster.to_owned() }, source, ..spec.clone() };
-        spec.machine.mounts = self.mounts_instead_of(&spec.machine.mounts);
+        let mut spec = spec.clone();
+        let NodePoolSpec {
+            cluster_ref,
+            source,
+            machine,
+            replicas: _,
+            node_labels: _,
+            node_taints: _,
+            kubeadm: _,
+            files: _,
+            pre_kubeadm_commands: _,
+            post_kubeadm_commands: _,
+            hold_version: _,
+            upgrade_strategy: _,
+            strategy: _,
+            local_volume_policy: _,
+            drain_timeout_seconds: _,
+        } = &mut spec;
+        *cluster_ref = LocalReference { name: cluster.to_owned() };
+        *source = Some(PoolSource { pool: old.to_owned() });
+        self.adapt_machine(machine);
         NodePool::new(&format!("{cluster}-{suffix}"), spec)
+    }
+
+    fn adapt_machine(&self, machine: &mut MachineResources) {
+        let MachineResources { mounts, cpus: _, memory: _, disk: _, extra_disks: _ } = machine;
+        *mounts = self.mounts_instead_of(mounts);
     }
 
     fn inherits(&self, mount: &Mount) -> bool {
@@ -72,8 +137,11 @@ impl CloneOptions {
     fn mounts_instead_of(&self, old: &[Mount]) -> Vec<Mount> {
         let is_shared = self.inherited_mounts == InheritedMounts::Shared;
         let inherited = old.iter().filter(|mount| self.inherits(mount));
-        let inherited =
-            inherited.map(|mount| Mount { read_only: mount.read_only || !is_shared, ..mount.clone() });
+        let inherited = inherited.map(|Mount { host_path, node_path, read_only }| Mount {
+            host_path: host_path.clone(),
+            node_path: node_path.clone(),
+            read_only: *read_only || !is_shared,
+        });
         inherited.chain(self.mounts.iter().cloned()).collect()
     }
 

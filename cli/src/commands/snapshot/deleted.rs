@@ -2,8 +2,8 @@
 
 use kube::{ResourceExt, api::ListParams};
 use seedbed_crds::{
-    ClusterSnapshot, DevCluster, DevClusterSpec, DevMachine, LocalReference, NodePool, NodePoolSpec,
-    conditions::condition,
+    ClusterSnapshot, ControlPlane, DevCluster, DevClusterSpec, DevMachine, LocalReference, NodePool,
+    NodePoolSpec, conditions::condition,
 };
 use seedbed_planner::{names, snapshot::Contents};
 use serde_json::{Value, json};
@@ -66,23 +66,81 @@ pub(super) async fn create_again(
 }
 
 /// Returns the objects as they were, but able to start: on the snapshot's host, with its version, and not as a clone.
+///
+/// The patterns name every field, so that a new one does not compile until somebody decides whether it returns.
 fn manifests(contents: &Contents) -> Vec<Value> {
-    let mut spec = DevClusterSpec {
-        source: None,
-        host_ref: Some(LocalReference { name: contents.host.clone() }),
-        host_selector: None,
-        paused: false,
-        power_state: None,
-        ..contents.cluster.clone()
-    };
-    spec.control_plane.recover_from = None;
-    if spec.version != contents.version {
-        (spec.version, spec.release_ref) = (contents.version.clone(), None);
+    let mut spec = contents.cluster.clone();
+    let DevClusterSpec {
+        version,
+        release_ref,
+        host_ref,
+        host_selector,
+        source,
+        control_plane,
+        paused,
+        power_state,
+        control_plane_endpoint: _,
+        network: _,
+        ports: _,
+        host_aliases: _,
+        cni: _,
+        feature_gates: _,
+        api_server: _,
+        kubeadm: _,
+        containerd: _,
+        files: _,
+        pre_kubeadm_commands: _,
+        post_kubeadm_commands: _,
+        addons: _,
+        ssh: _,
+        machine_health_check: _,
+        hibernation: _,
+        expire_after: _,
+        deletion_policy: _,
+        final_snapshot: _,
+        upgrade: _,
+        upgrade_history_limit: _,
+    } = &mut spec;
+    let ControlPlane {
+        recover_from,
+        replicas: _,
+        local_volume_policy: _,
+        machine: _,
+        node_labels: _,
+        node_taints: _,
+        files: _,
+    } = control_plane;
+    (*host_ref, *host_selector) = (Some(LocalReference { name: contents.host.clone() }), None);
+    (*source, *paused, *power_state, *recover_from) = (None, false, None, None);
+    if *version != contents.version {
+        (*version, *release_ref) = (contents.version.clone(), None);
     }
-    let pools = contents.pools.iter();
-    let pools =
-        pools.map(|(name, spec)| json!(NodePool::new(name, NodePoolSpec { source: None, ..spec.clone() })));
+    let pools = contents.pools.iter().map(|(name, spec)| json!(pool(name, spec)));
     [json!(DevCluster::new(&contents.name, spec))].into_iter().chain(pools).collect()
+}
+
+/// Returns a pool of the snapshot as it was, but not as that of a clone.
+pub(super) fn pool(name: &str, spec: &NodePoolSpec) -> NodePool {
+    let mut spec = spec.clone();
+    let NodePoolSpec {
+        source,
+        cluster_ref: _,
+        replicas: _,
+        machine: _,
+        node_labels: _,
+        node_taints: _,
+        kubeadm: _,
+        files: _,
+        pre_kubeadm_commands: _,
+        post_kubeadm_commands: _,
+        hold_version: _,
+        upgrade_strategy: _,
+        strategy: _,
+        local_volume_policy: _,
+        drain_timeout_seconds: _,
+    } = &mut spec;
+    *source = None;
+    NodePool::new(name, spec)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use kube::ResourceExt;
 use seedbed_crds::{
-    ClusterRestore, ClusterRestoreSpec, ClusterSnapshot, DevCluster, LocalReference, NodePool, NodePoolSpec,
+    ClusterRestore, ClusterRestoreSpec, ClusterSnapshot, DevCluster, LocalReference, NodePool,
     conditions::condition,
 };
 use seedbed_planner::{names::RESULT_ANNOTATION, snapshot::Contents};
@@ -196,7 +196,7 @@ async fn create_missing_pools(
         };
         if contents.machines.iter().any(|member| member.pool() == Some(name)) && !existing.iter().any(takes) {
             let pool = if cluster == contents.name {
-                NodePool::new(name, NodePoolSpec { source: None, ..spec.clone() })
+                deleted::pool(name, spec)
             } else {
                 clone_spec::CloneOptions::default().pool(contents, name, spec, cluster)
             };
