@@ -28,6 +28,7 @@ mod label_selector;
 mod labels;
 pub mod lifetime;
 mod machine_type;
+mod missing_pool;
 mod mount;
 mod network_access;
 mod node_pool;
@@ -87,6 +88,7 @@ pub use kubernetes_release::{
 };
 pub use label_selector::{LabelOperator, LabelRequirement, LabelSelector};
 pub use machine_type::MachineType;
+pub use missing_pool::MissingPool;
 pub use mount::Mount;
 pub use network_access::{HostAlias, Peer};
 pub use node_pool::{IntOrPercent, NodePool, NodePoolSpec, NodePoolStatus, RolloutStrategy, UpgradeStrategy};

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use kube::ResourceExt;
 use seedbed_crds::{
-    ClusterRestore, ClusterRestoreSpec, ClusterSnapshot, DevCluster, LocalReference, NodePool,
+    ClusterRestore, ClusterRestoreSpec, ClusterSnapshot, DevCluster, LocalReference, MissingPool, NodePool,
     conditions::condition,
 };
 use seedbed_planner::{names::RESULT_ANNOTATION, snapshot::Contents};
@@ -48,10 +48,11 @@ pub(super) async fn restore(
     let is_enough = |found: &ClusterRestore| {
         !waits && found.status.as_ref().is_some_and(|status| status.cluster_uid.is_some())
     };
-    let follow = || wait_until(seed, &restore, condition::SUCCEEDED, is_enough, timeout, console);
-    let mut result = follow().await;
+    let is_enough_or_asks = |found: &ClusterRestore| is_enough(found) || asks_for_pool(found);
+    let mut result =
+        wait_until(seed, &restore, condition::SUCCEEDED, is_enough_or_asks, timeout, console).await;
     // The operator asks for pools only after it has found that the snapshot fits.
-    if result.as_ref().is_err_and(|error| error.to_string().contains("has workers of NodePool")) {
+    if result.as_ref().is_ok_and(|found| !is_enough(found) && asks_for_pool(found)) {
         create_missing_pools(seed, &contents, cluster, console).await?;
         let deadline = Instant::now() + Duration::from_mins(1);
         while seed.get::<ClusterRestore>(&restore).await?.state().is(condition::STALLED)
@@ -59,7 +60,7 @@ pub(super) async fn restore(
         {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        result = follow().await;
+        result = wait_until(seed, &restore, condition::SUCCEEDED, is_enough, timeout, console).await;
     }
     let found =
         seed.api::<ClusterRestore>().get_opt(&restore).await.map_err(seed.failed("read the restore"))?;
@@ -88,6 +89,14 @@ pub(super) async fn restore(
         .map(|found| format!("; {}", found.message));
     console.print_step("ready", &format!("{}{}", Key::of(&ready).qualified(), drift.unwrap_or_default()));
     Ok(())
+}
+
+fn asks_for_pool(restore: &ClusterRestore) -> bool {
+    let state = restore.state();
+    state.is(condition::STALLED)
+        && state
+            .condition(condition::STALLED)
+            .is_some_and(|found| MissingPool::parse(&found.message).is_some())
 }
 
 /// Creates the `ClusterRestore`, unless the same command has one under way. A second one would restore the cluster again, and its undo
