@@ -7,8 +7,6 @@ use seedbed_crds::{Condition, conditions::condition};
 
 use crate::objects::{Key, State};
 
-const WARNING: &str = "warning, ";
-
 /// A line to print.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Line {
@@ -16,11 +14,18 @@ pub(super) struct Line {
     pub(super) text: String,
     /// Whether the user should still see it later: a result or a problem, and not a step on the way.
     pub(super) is_milestone: bool,
+    /// Whether it is a warning, or describes a wait that can last until the user acts.
+    pub(super) is_obstacle: bool,
 }
 
 impl Line {
-    pub(super) fn is_obstacle(&self) -> bool {
-        WAITING_REASONS.iter().chain([&WARNING]).any(|start| self.text.starts_with(start))
+    fn warning(object: &str, text: &str) -> Self {
+        Self {
+            object: object.to_owned(),
+            text: format!("warning, {text}"),
+            is_milestone: true,
+            is_obstacle: true,
+        }
     }
 }
 
@@ -37,30 +42,36 @@ impl ConditionLog {
         let key = &object.key;
         let first = !self.last_seen.contains_key(key);
         let last_seen = self.last_seen.entry(key.clone()).or_default();
-        let mut texts = Vec::new();
+        let mut lines = Vec::new();
         for condition in &object.conditions {
             let current = (condition.status.clone(), condition.reason.clone());
             if last_seen.insert(condition.type_.clone(), current.clone()) == Some(current) {
                 continue;
             }
+            let is_obstacle =
+                condition.status != "True" && WAITING_REASONS.contains(&condition.reason.as_str());
             // Conditions that are not true yet when an object first appears are not changes.
-            if !first || condition.status == "True" || WAITING_REASONS.contains(&condition.reason.as_str()) {
-                texts.extend(describe(key, condition).map(|text| (text, is_milestone(key, condition))));
+            if !first || condition.status == "True" || is_obstacle {
+                let is_milestone = is_milestone(key, condition);
+                let line = |text| Line { object: key.name.clone(), text, is_milestone, is_obstacle };
+                lines.extend(describe(key, condition).map(line));
             }
         }
         // It changes no reason, and kubeadm would wait for minutes before it fails.
-        texts.extend(object.component_error.iter().map(|error| (format!("{WARNING}{error}"), true)));
-        texts
-            .into_iter()
-            .filter_map(|(text, is_milestone)| self.deduplicated(&key.name, text, is_milestone))
-            .collect()
+        lines.extend(object.component_error.iter().map(|error| Line::warning(&key.name, error)));
+        lines.into_iter().filter_map(|line| self.deduplicated(line)).collect()
     }
 
     /// Removes a deleted object and returns the line to print.
     pub(super) fn remove(&mut self, key: &Key) -> Option<Line> {
         self.last_seen.remove(key)?;
         self.printed.retain(|(object, _)| *object != key.name);
-        Some(Line { object: key.name.clone(), text: "deleted".to_owned(), is_milestone: true })
+        Some(Line {
+            object: key.name.clone(),
+            text: "deleted".to_owned(),
+            is_milestone: true,
+            is_obstacle: false,
+        })
     }
 
     /// Returns the line for a warning event, unless a condition has the same reason.
@@ -71,15 +82,11 @@ impl ConditionLog {
             return None;
         }
         let object = event.regarding.as_ref()?.name.as_ref()?;
-        self.deduplicated(object, format!("{WARNING}{reason}: {}", event.note.as_ref()?), true)
+        self.deduplicated(Line::warning(object, &format!("{reason}: {}", event.note.as_ref()?)))
     }
 
-    fn deduplicated(&mut self, object: &str, text: String, is_milestone: bool) -> Option<Line> {
-        self.printed.insert((object.to_owned(), text.clone())).then(|| Line {
-            object: object.to_owned(),
-            text,
-            is_milestone,
-        })
+    fn deduplicated(&mut self, line: Line) -> Option<Line> {
+        self.printed.insert((line.object.clone(), line.text.clone())).then_some(line)
     }
 }
 
@@ -170,7 +177,7 @@ mod tests {
         boot.component_error = Some("etcd keeps ending: unknown flag".to_owned());
         let lines = log.lines_for(&boot);
         assert_eq!(lines[0].text, "warning, etcd keeps ending: unknown flag");
-        assert!(lines[0].is_milestone && lines[0].is_obstacle());
+        assert!(lines[0].is_milestone && lines[0].is_obstacle);
         assert_eq!(log.lines_for(&boot), []);
     }
 

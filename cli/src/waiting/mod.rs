@@ -92,7 +92,7 @@ impl Waiter<'_> {
                 let message = "it was deleted while this command waited for it".to_owned();
                 return Err(Error::Unfinished { object: key.for_kubectl(), message });
             }
-            for Line { object, text, is_milestone } in apply(change, &mut objects, &mut log) {
+            for Line { object, text, is_milestone, .. } in apply(change, &mut objects, &mut log) {
                 if is_milestone {
                     self.console.print_step(&object, &text);
                 } else {
@@ -157,7 +157,7 @@ fn apply(change: Change, objects: &mut BTreeMap<Key, State>, log: &mut Condition
     match change {
         Change::Listed(state) | Change::Updated(state) => {
             let mut lines = log.lines_for(&state);
-            lines.retain(|line| !is_old || line.is_obstacle());
+            lines.retain(|line| !is_old || line.is_obstacle);
             objects.insert(state.key.clone(), state);
             lines
         }
