@@ -31,6 +31,10 @@ pub(crate) enum Error {
         #[source]
         source: io::Error,
     },
+    #[error(
+        "the Secret {namespace}/{name} does not contain a valid kubeconfig in its key `value`: delete the Secret, and the operator creates it again"
+    )]
+    InvalidKubeconfigSecret { namespace: String, name: String },
     #[error("{topic}: {text}")]
     Finding { topic: &'static str, text: String },
     #[error("Seedbed does not support {0}: its guest images and machines need an x86-64 CPU")]

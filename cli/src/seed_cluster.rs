@@ -222,7 +222,7 @@ impl SeedCluster {
         let secret = format!("{}-kubeconfig", key.name);
         let Some(text) = self.secret(&key.namespace, &secret, "value").await? else { return Ok(None) };
         let mut access = ClusterAccess::parse(&key.context(), &text).ok_or_else(|| {
-            Error::message(format!("the Secret {}/{secret} does not contain a valid kubeconfig in its key `value`: delete the Secret, and the operator creates it again", key.namespace))
+            Error::InvalidKubeconfigSecret { namespace: key.namespace.clone(), name: secret }
         })?;
         if self.instance.is_some() {
             use_address(&mut access, cluster);

@@ -226,7 +226,7 @@ async fn children(
         match seed.access(cluster).await {
             Ok(access) => children.extend(access.map(|access| ClusterAccess { context, ..access })),
             // One damaged Secret must not take the other clusters away.
-            Err(error @ Error::Message(_)) => {
+            Err(error @ Error::InvalidKubeconfigSecret { .. }) => {
                 console.print_error(&format!("warning: skipped the context {context}: {error}"));
             }
             Err(error) => return Err(error),
