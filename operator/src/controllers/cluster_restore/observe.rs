@@ -3,13 +3,13 @@
 use jiff::SignedDuration;
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{ClusterRestore, DevCluster, DevMachine, NodePool, RestoreStage};
+use seedbed_crds::{ClusterRestore, DevCluster, DevMachine, RestoreStage};
 use seedbed_planner::decision::Wait;
-use seedbed_planner::snapshot::Contents;
 use seedbed_planner::snapshot::restore::{Lock, NewMachine, OldMachine, OwnSnapshot, RestoreObservation};
 use seedbed_planner::{Observed, hibernation};
 
 use super::preflight::Preflight;
+use super::scope::Scope;
 use crate::cache::live;
 use crate::cluster_state::lock::{self, LockState};
 use crate::error::ReconcileError;
@@ -25,27 +25,6 @@ use crate::resources::{machine, restore, snapshot};
 const NODE_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 /// How long a machine may take to start before another restore can take over.
 const START_PATIENCE: SignedDuration = SignedDuration::from_mins(5);
-
-/// What the effects need.
-#[derive(Default)]
-pub struct Scope {
-    pub cluster: Option<DevCluster>,
-    pub source: Option<Source>,
-    pools: Vec<NodePool>,
-    /// The machines from before the restore.
-    pub old: Vec<DevMachine>,
-    pub lock_version: Option<String>,
-}
-
-impl Scope {
-    /// Returns the pool that takes the workers of this pool of the snapshot.
-    pub fn pool_for(&self, name: &str, contents: &Contents) -> Option<&NodePool> {
-        let is_own = self.cluster.as_ref().is_some_and(|cluster| cluster.name_any() == contents.name);
-        let inherits =
-            |pool: &&NodePool| !is_own && pool.spec.source.as_ref().is_some_and(|source| source.pool == name);
-        self.pools.iter().find(inherits).or_else(|| self.pools.iter().find(|pool| pool.name_any() == name))
-    }
-}
 
 pub async fn observe(
     restore: &ClusterRestore,

@@ -13,6 +13,7 @@ use seedbed_planner::{Observed, names};
 
 use super::final_snapshot;
 use super::plan::{self, Plan};
+use super::scope::Scope;
 use crate::cache::live;
 use crate::cluster_state::lock::{self, LockState};
 use crate::cluster_state::snapshot_secret;
@@ -23,40 +24,30 @@ use crate::reconcile::{ControllerContext, finalizer};
 use crate::resources::cluster::is_initialized;
 use crate::resources::{machine, restore, snapshot};
 
-/// What the effects and the status need.
-#[derive(Default)]
-pub struct Details {
-    /// What a snapshot that is not complete would contain now.
-    pub plan: Option<Plan>,
-    pub stored: Option<Contents>,
-    pub size_bytes: Option<u64>,
-}
-
 pub async fn observe(
     snapshot: &ClusterSnapshot,
     expired: bool,
-    details: &mut Details,
+    scope: &mut Scope,
     ctx: &ControllerContext,
 ) -> Result<SnapshotObservation, ReconcileError> {
     // The machines are read after the lock, which keeps them from changing.
     let lock = lock_state(snapshot, ctx).await?;
     let state = match (snapshot_secret::load(&ctx.client, snapshot).await?, &snapshot.spec.cluster_ref) {
-        (Some((contents, _)), _) => stored(snapshot, contents, details, ctx).await,
+        (Some((contents, _)), _) => stored(snapshot, contents, scope, ctx).await,
         (None, _) if snapshot::was_taken(snapshot) => State::SecretLost(snapshot_secret::name(snapshot)),
         (None, None) => {
             let message = "waiting for kubectl seedbed snapshot import; if that command is no longer running, delete the snapshot and import it again";
             State::Blocked(Wait { requeue: RequeueHint::Soon, ..Wait::new(Reason::TakingSnapshot, message) })
         }
-        (None, Some(cluster)) => pending(snapshot, &cluster.name, details, ctx).await?,
+        (None, Some(cluster)) => pending(snapshot, &cluster.name, scope, ctx).await?,
     };
-    let host = details.plan.as_ref().map(|plan| plan.contents.host.as_str());
+    let host = scope.plan.as_ref().map(|plan| plan.contents.host.as_str());
     Ok(SnapshotObservation {
         has_finalizer: finalizer::is_set(snapshot),
         lock,
         state,
         host_recorded: snapshot::host(snapshot) == host,
-        secret_has_owner: details.stored.is_some()
-            && snapshot_secret::has_owner(&ctx.client, snapshot).await?,
+        secret_has_owner: scope.stored.is_some() && snapshot_secret::has_owner(&ctx.client, snapshot).await?,
         annotated: snapshot::is_annotated(snapshot),
         expired,
     })
@@ -65,7 +56,7 @@ pub async fn observe(
 async fn pending(
     snapshot: &ClusterSnapshot,
     name: &str,
-    details: &mut Details,
+    scope: &mut Scope,
     ctx: &ControllerContext,
 ) -> Result<State, ReconcileError> {
     let cluster = if snapshot::is_final(snapshot) {
@@ -82,7 +73,7 @@ async fn pending(
         cluster
     };
     Ok(match plan::load(snapshot, cluster, ctx).await? {
-        Ok(plan) => State::Pending(disks(details.plan.insert(plan)).await.into()),
+        Ok(plan) => State::Pending(disks(scope.plan.insert(plan)).await.into()),
         Err(why) => State::Blocked(why),
     })
 }
@@ -103,16 +94,16 @@ async fn lock_state(snapshot: &ClusterSnapshot, ctx: &ControllerContext) -> Resu
 async fn stored(
     snapshot: &ClusterSnapshot,
     contents: Contents,
-    details: &mut Details,
+    scope: &mut Scope,
     ctx: &ControllerContext,
 ) -> State {
-    let contents = details.stored.insert(contents);
+    let contents = scope.stored.insert(contents);
     let Some(host) = ctx.caches.host(&contents.host) else {
         return State::Stored(Observed::unknown(format!("HypervisorHost {} does not exist", contents.host)));
     };
     let sizes =
         volume_sizes(&contents.volumes(&metadata::uid(snapshot)), ctx.hosts.hypervisor(&host).as_ref()).await;
-    details.size_bytes = sizes.as_ref().ok().map(|sizes| sizes.values().flatten().sum());
+    scope.size_bytes = sizes.as_ref().ok().map(|sizes| sizes.values().flatten().sum());
     let missing = sizes
         .map(|sizes| sizes.into_iter().filter_map(|(name, size)| size.is_none().then_some(name)).collect());
     State::Stored(missing.into())

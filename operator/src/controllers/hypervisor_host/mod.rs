@@ -1,10 +1,13 @@
 //! `HypervisorHost`: checks that a host is usable, and reports its resources and orphaned domains, networks
 //! and volumes.
 
+mod execute;
 mod inventory_tracker;
 mod node_route;
+mod observe;
 mod orphans;
 mod status;
+mod watches;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,10 +16,8 @@ use std::time::Duration;
 use futures::StreamExt;
 use inventory_tracker::InventoryTracker;
 use kube::runtime::controller::Action;
-use kube::runtime::reflector::ObjectRef;
 use kube::{Api, ResourceExt};
 use seedbed_crds::{HypervisorHost, OrphanPolicy};
-use seedbed_hypervisor::{HostInfo, Hypervisor, HypervisorError, Inventory};
 
 use crate::cache::SharedWatches;
 use crate::error::ReconcileError;
@@ -32,18 +33,13 @@ const RESYNC_INTERVAL: Duration = Duration::from_mins(1);
 /// Interval between two attempts to reach a host.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Runs the controller until `shutdown` is ready. It also reconciles a host when its connection is
-/// established or lost.
+/// Runs the controller until `shutdown` is ready.
 pub async fn run(
     ctx: &Arc<ControllerContext>,
     watches: &SharedWatches,
     shutdown: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
-    let connection_changes = ctx.hosts.triggers().filter_map(|trigger| async move {
-        // Events of single domains concern their machines.
-        trigger.domain.is_none().then(|| ObjectRef::new(&trigger.host))
-    });
-    let controller = watches.hosts.controller().reconcile_on(connection_changes);
+    let controller = watches::controller(ctx, watches);
     let reconciler = Arc::new(Reconciler { ctx: ctx.clone(), inventories: InventoryTracker::default() });
     let on_deletion = reconciler.clone();
     let controller = run_controller(controller, "hypervisorhost", ctx.clone(), shutdown, move |host| {
@@ -77,14 +73,14 @@ impl Reconciler {
         };
         let now = ctx.clock.now();
         let hypervisor = ctx.hosts.hypervisor(&host);
-        let observed = observe(hypervisor.as_ref()).await;
+        let observed = observe::observe(hypervisor.as_ref()).await;
         if ctx.caches.host(&host.name_any()).is_none() {
             // The host was deleted in the meantime.
             self.evict(&host.name_any());
             return Ok(Action::await_change());
         }
         let owners = match &observed {
-            Ok((_, inventory)) => orphans::live_owner_uids(&host.name_any(), inventory, ctx).await?,
+            Ok((_, inventory)) => observe::live_owner_uids(&host.name_any(), inventory, ctx).await?,
             Err(_) => BTreeSet::new(),
         };
         let mut details = Vec::new();
@@ -107,7 +103,7 @@ impl Reconciler {
             ctx.metrics.set_host(&host.name_any(), figures);
         }
         if let (Ok((_, inventory)), OrphanPolicy::Delete) = (&observed, host.spec.orphan_policy) {
-            orphans::delete_expired(&host, &status.orphans, inventory, hypervisor.as_ref(), now).await?;
+            execute::delete_expired(&host, &status.orphans, inventory, hypervisor.as_ref(), now).await?;
         }
         ctx.statuses.write(&api, &host, status).await?;
         let interval = if observed.is_ok() { RESYNC_INTERVAL } else { RETRY_INTERVAL };
@@ -121,8 +117,4 @@ impl Reconciler {
         self.ctx.uploads.cancel(host);
         self.ctx.metrics.remove_host(host);
     }
-}
-
-async fn observe(hypervisor: &dyn Hypervisor) -> Result<(HostInfo, Inventory), HypervisorError> {
-    Ok((hypervisor.host().await?, hypervisor.inventory().await?))
 }

@@ -2,38 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::Api;
-use kube::api::{ListParams, PartialObjectMeta};
-use seedbed_crds::{DevCluster, DevMachine, HypervisorHost, HypervisorHostSpec, OrphanedResource};
-use seedbed_hypervisor::{DomainInfo, Hypervisor, Inventory, Owner, PowerState};
-use seedbed_planner::effect::HostEffect;
+use seedbed_crds::OrphanedResource;
+use seedbed_hypervisor::{Inventory, Owner};
 use seedbed_planner::names;
 
-use crate::capabilities;
-use crate::error::ReconcileError;
-use crate::kube_ext::list;
-use crate::kube_ext::metadata;
-use crate::reconcile::ControllerContext;
-use crate::runtime::effect;
-
 /// Kinds of orphaned resources.
-const DOMAIN: &str = "Domain";
-const NETWORK: &str = "Network";
+pub const DOMAIN: &str = "Domain";
+pub const NETWORK: &str = "Network";
 const VOLUME: &str = "Volume";
 
 /// A resource that this seed cluster created, according to its metadata or name.
-struct CreatedResource<'a> {
+pub struct CreatedResource<'a> {
     kind: &'static str,
     name: &'a str,
     /// UID of the `DevCluster` or `DevMachine` for which the resource was created.
-    owner_uid: &'a str,
+    pub owner_uid: &'a str,
 }
 
 /// Returns everything on the host that this seed cluster created. Other resources belong to another seed
 /// cluster, or an earlier operator did not store to which one.
-fn created_resources<'a>(inventory: &'a Inventory, seed_uid: &str) -> Vec<CreatedResource<'a>> {
+pub fn created_resources<'a>(inventory: &'a Inventory, seed_uid: &str) -> Vec<CreatedResource<'a>> {
     let is_ours = |owner: &&Owner| owner.seed_uid.as_deref() == Some(seed_uid);
     let domains = inventory.domains.iter().filter_map(|domain| {
         let owner_uid = domain.owner.as_ref().filter(is_ours)?.machine_uid.as_deref()?;
@@ -61,44 +51,6 @@ fn is_pool_shared(inventory: &Inventory, seed_uid: &str) -> bool {
         .collect();
     let mut volumes = inventory.volumes.iter().filter_map(|volume| names::machine_of_volume(&volume.name));
     volumes.any(|(_, machine_uid)| foreign_machines.contains(machine_uid))
-}
-
-/// Returns the UIDs of all existing owners. If the caches lack one, it lists the objects from the API server.
-/// Otherwise, a new machine would be reported as orphaned.
-pub async fn live_owner_uids(
-    host: &str,
-    inventory: &Inventory,
-    ctx: &ControllerContext,
-) -> Result<BTreeSet<String>, ReconcileError> {
-    let mut known = cached_owner_uids(inventory, ctx);
-    // A new machine has volumes before it has a domain.
-    known.extend(ctx.caches.machines_on_host(host).map(|machine| metadata::uid(&machine)));
-    if created_resources(inventory, &ctx.seed_uid).iter().all(|resource| known.contains(resource.owner_uid)) {
-        return Ok(known);
-    }
-    let mut uids = BTreeSet::new();
-    let clusters = Api::<PartialObjectMeta<DevCluster>>::all(ctx.client.clone());
-    list::for_each(&clusters, ListParams::default(), |found| uids.extend(found.metadata.uid))
-        .await
-        .map_err(|e| ReconcileError::api("DevClusters: list", e))?;
-    let machines = Api::<PartialObjectMeta<DevMachine>>::all(ctx.client.clone());
-    list::for_each(&machines, ListParams::default(), |found| uids.extend(found.metadata.uid))
-        .await
-        .map_err(|e| ReconcileError::api("DevMachines: list", e))?;
-    Ok(uids)
-}
-
-/// Returns the UIDs of the owners that are in the caches.
-fn cached_owner_uids(inventory: &Inventory, ctx: &ControllerContext) -> BTreeSet<String> {
-    let machines = inventory.domains.iter().filter_map(|domain| {
-        let owner = domain.owner.as_ref()?;
-        ctx.caches.machine_uid(&owner.namespace, owner.machine.as_deref()?)
-    });
-    let clusters = inventory.networks.iter().filter_map(|network| {
-        let owner = network.owner.as_ref()?;
-        ctx.caches.cluster_uid(&owner.namespace, &owner.cluster)
-    });
-    machines.chain(clusters).collect()
 }
 
 /// Returns everything that this seed cluster created and whose owner does not exist, with the time of its
@@ -149,77 +101,15 @@ fn volumes_without_domain(inventory: &Inventory) -> impl Iterator<Item = (&str, 
     })
 }
 
-/// Deletes orphans after their grace period, domains before networks. Volumes stay, because a renamed domain
-/// that was disowned may still use them.
-pub async fn delete_expired(
-    host: &HypervisorHost,
-    orphans: &[OrphanedResource],
-    inventory: &Inventory,
-    hypervisor: &dyn Hypervisor,
-    now: Timestamp,
-) -> Result<(), ReconcileError> {
-    let grace = SignedDuration::from_secs(host.spec.orphan_grace_period_seconds);
-    for orphan in orphans.iter().filter(|o| now.duration_since(o.since.0) >= grace) {
-        if orphan.kind == DOMAIN {
-            let domain = inventory.domains.iter().find(|d| d.name == orphan.name);
-            let Some((domain, owner)) = domain.and_then(|d| Some((d, d.owner.as_ref()?))) else {
-                continue;
-            };
-            let work = delete_domain(&host.spec, domain, owner, inventory, hypervisor);
-            effect::execute(&orphan.name, HostEffect::RemoveOrphanedDomain, work).await?;
-        } else if orphan.kind == NETWORK {
-            let network = inventory.networks.iter().find(|n| n.name == orphan.name);
-            let Some(owner) = network.and_then(|n| n.owner.as_ref()) else {
-                continue;
-            };
-            let work = hypervisor.delete_network(&orphan.name, owner);
-            effect::execute(&orphan.name, HostEffect::RemoveOrphanedNetwork, work).await?;
-        }
-    }
-    Ok(())
-}
-
-async fn delete_domain(
-    host: &HypervisorHostSpec,
-    domain: &DomainInfo,
-    owner: &Owner,
-    inventory: &Inventory,
-    hypervisor: &dyn Hypervisor,
-) -> Result<(), ReconcileError> {
-    if domain.power != PowerState::Off {
-        hypervisor.destroy_domain(&domain.name, owner).await?;
-    }
-    // The definition is deleted last, because only its metadata names the owner of the volumes if this is
-    // interrupted.
-    if let (Some(machine), Some(uid)) = (&owner.machine, &owner.machine_uid) {
-        hypervisor
-            .delete_volume(&names::root_volume(
-                &owner.namespace,
-                machine,
-                uid,
-                capabilities::of(host).needs_short_volume_names,
-            ))
-            .await?;
-        hypervisor.delete_volume(&names::cidata_volume(&owner.namespace, machine, uid)).await?;
-        for volume in inventory.volumes.iter().filter(|volume| names::is_volume_of(&volume.name, uid)) {
-            hypervisor.delete_volume(&volume.name).await?;
-        }
-    }
-    hypervisor.undefine_domain(&domain.name, owner).await?;
-    Ok(())
-}
-
 #[cfg(test)]
-mod tests {
-    use seedbed_hypervisor::{NetworkInfo, VolumeInfo};
+pub mod tests {
+    use seedbed_hypervisor::{DomainInfo, NetworkInfo, PowerState, VolumeInfo};
 
     use super::*;
-    use crate::testing::empty_host;
-    use crate::testing::objects::new_host;
 
-    const MACHINE_UID: &str = "0f9c0a5e-0000-4000-8000-000000000001";
+    pub const MACHINE_UID: &str = "0f9c0a5e-0000-4000-8000-000000000001";
 
-    fn owner(seed_uid: Option<&str>) -> Owner {
+    pub fn owner(seed_uid: Option<&str>) -> Owner {
         Owner {
             seed_uid: seed_uid.map(str::to_owned),
             namespace: "default".to_owned(),
@@ -230,7 +120,7 @@ mod tests {
         }
     }
 
-    fn domain(name: &str, seed_uid: Option<&str>) -> DomainInfo {
+    pub fn domain(name: &str, seed_uid: Option<&str>) -> DomainInfo {
         DomainInfo {
             name: name.to_owned(),
             uuid: names::domain_uuid(name),
@@ -306,22 +196,5 @@ mod tests {
         let inventory =
             Inventory { volumes: volumes.into_iter().map(named).collect(), ..Inventory::default() };
         assert_eq!(orphans(&inventory).len(), 4);
-    }
-
-    #[tokio::test]
-    async fn orphaned_domain_is_deleted_with_its_extra_disks() {
-        let host = empty_host();
-        let owner = owner(Some("ours"));
-        let volumes = names::extra_volumes("default", "demo-cp-0", MACHINE_UID, false, 2);
-        for name in volumes.iter().chain([&"other.vdc.raw".to_owned()]) {
-            host.make_foreign_volume(name);
-        }
-        let inventory = host.inventory().await.unwrap();
-        let spec = new_host().spec;
-        delete_domain(&spec, &domain("default.demo-cp-0", Some("ours")), &owner, &inventory, &host)
-            .await
-            .unwrap();
-        let left: Vec<_> = host.inventory().await.unwrap().volumes.into_iter().map(|v| v.name).collect();
-        assert_eq!(left, ["other.vdc.raw"]);
     }
 }

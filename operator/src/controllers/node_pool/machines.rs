@@ -5,7 +5,7 @@ use seedbed_crds::{DevCluster, DevMachine, NodePool};
 use seedbed_planner::names;
 use seedbed_planner::node_pool::Effect;
 
-use super::PoolScope;
+use super::scope::PoolScope;
 use crate::cache::live;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;

@@ -1,7 +1,9 @@
 //! `NodePool`: maintains the desired number of workers that match the current template.
 
+mod execute;
 mod machines;
-mod scale;
+mod observe;
+mod scope;
 mod source;
 mod status;
 mod version_skew;
@@ -13,29 +15,25 @@ use std::time::Duration;
 
 use kube::Api;
 use kube::runtime::controller::Action;
+use scope::PoolScope;
+use seedbed_crds::NodePool;
 use seedbed_crds::conditions::Reason;
-use seedbed_crds::{DevCluster, DevMachine, MachineSize, NodePool};
 use seedbed_planner::Observed;
 use seedbed_planner::conditions::ReadySummary;
-use seedbed_planner::decision::Wait;
-use seedbed_planner::local_volumes::LocalVolumes;
-use seedbed_planner::machine_template::{self, FileContents, Template};
-use seedbed_planner::node_pool::{Effect, PoolPlan, Size};
+use seedbed_planner::machine_template::FileContents;
+use seedbed_planner::node_pool::{Effect, PoolPlan};
 
 use crate::cache::SharedWatches;
 use crate::error::ReconcileError;
 use crate::kube_ext::client::MAX_REQUEST_LIFETIME;
-use crate::kube_ext::events::EventType;
 use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::describe;
 use crate::reconcile::decision::RETRY_INTERVAL;
 use crate::reconcile::delete::delete;
 use crate::reconcile::runner::run_controller;
 use crate::reconcile::write_status::write_status;
-use crate::reconcile::{ControllerContext, file_contents, finalizer, local_volumes};
-use crate::resources::cluster::{applied_settings, as_applied};
+use crate::reconcile::{ControllerContext, finalizer, local_volumes};
 use crate::resources::deletion::blocked_machines;
-use crate::resources::machine;
 use crate::runtime::ttl_cache::TtlCache;
 use crate::runtime::{effect, jitter};
 
@@ -70,65 +68,6 @@ struct Reconciler {
     unconfirmed_deletions: TtlCache<()>,
 }
 
-/// A pool with everything that its reconcile loads for it.
-struct PoolScope {
-    pool: NodePool,
-    cluster: Option<DevCluster>,
-    machines: Vec<DevMachine>,
-    /// Contents of the workers' files, or a message about a missing Secret.
-    contents: Result<FileContents, String>,
-    /// UIDs of workers to replace because of their version.
-    skewed: BTreeSet<String>,
-    /// The volumes on the cluster's nodes. They are read only if they can matter.
-    volumes: Observed<LocalVolumes>,
-}
-
-impl PoolScope {
-    /// Returns the current template; none if a Secret is missing.
-    fn template<'a>(&'a self, cluster: &'a DevCluster) -> Option<Template<'a>> {
-        Some(Template {
-            cluster: &cluster.spec,
-            pool: Some(&self.pool.spec),
-            contents: self.contents.as_ref().ok()?,
-        })
-    }
-
-    /// Returns true if the machine needs no replacement, as far as it is known. The template has no
-    /// version, because upgrades change that in place. Workers that no upgrade brings to the version of the
-    /// control plane are in `skewed`. A worker that never became a node reports itself that new workers have
-    /// another version.
-    fn is_up_to_date(&self, cluster: &DevCluster, machine: &DevMachine) -> bool {
-        let matches = |template: Template<'_>| {
-            if machine::is_bootstrapped(machine) || machine::can_still_join(machine) {
-                return template.matches(machine);
-            }
-            // kubeadm has failed for good. Any change may be the correction, and only a new machine tries again.
-            let (pool, version) = (&self.pool.spec, &machine.spec.version);
-            machine_template::worker_hash(&cluster.spec, pool, version, template.contents)
-                == machine.spec.template_hash
-        };
-        self.template(cluster).is_none_or(matches)
-            && !machine::awaits_replacement(machine)
-            && !self.skewed.contains(&metadata::uid(machine))
-    }
-
-    /// Compares the machine's processors and memory with those of the pool.
-    fn size(&self, machine: &DevMachine) -> Size {
-        let desired = machine::desired_size(machine);
-        let is_pools = desired == MachineSize::from(&self.pool.spec.machine);
-        match (machine::current_size(machine) == desired, is_pools) {
-            (true, true) => Size::Current,
-            (true, false) => Size::Outdated,
-            (false, _) => Size::Changing(is_pools),
-        }
-    }
-
-    /// Returns why the machine must not be deleted.
-    fn protection(&self, machine: &DevMachine) -> Option<Wait> {
-        local_volumes::protection(&self.volumes, machine, self.cluster.as_ref()?, Some(&self.pool))
-    }
-}
-
 impl Reconciler {
     /// Creates or deletes machines as the pool needs, and updates the status.
     async fn reconcile(&self, cached: &NodePool) -> Result<Action, ReconcileError> {
@@ -146,24 +85,7 @@ impl Reconciler {
             effect::execute(describe(&pool), Effect::AddFinalizer, work).await?;
             return Ok(Action::requeue(Duration::ZERO));
         }
-        let cluster = cluster_of(&pool, ctx).await?;
-        let machines = ctx.caches.machines_of_pool(&pool);
-        let skewed = match &cluster {
-            Some(cluster) => version_skew::machines_with_version_skew(&pool, cluster, &machines, ctx).await?,
-            None => BTreeSet::new(),
-        };
-        let contents = match &cluster {
-            Some(cluster) => {
-                let files = file_contents::read(cluster, Some(&pool), ctx).await?;
-                if let Some(warning) = &files.warning {
-                    let reason = Reason::UnsupportedSetting.as_str();
-                    ctx.events.publish(&pool, EventType::Warning, reason, "Reconcile", warning).await;
-                }
-                files.contents
-            }
-            None => Ok(FileContents::new()),
-        };
-        let mut scope = PoolScope { pool, cluster, machines, contents, skewed, volumes: Observed::NOT_READ };
+        let mut scope = scope::load(pool, ctx).await?;
         let mut decision = self.decide(&scope);
         let mut waits_for_source = false;
         if decision.is_ok()
@@ -200,7 +122,7 @@ impl Reconciler {
         if let Some(error) = &error {
             problem = failed(&scope.pool, error, ctx).await.or(problem);
         }
-        let version = scope.cluster.as_ref().map(|cluster| scale::pool_version(&scope, cluster, ctx));
+        let version = scope.cluster.as_ref().map(|cluster| scope::pool_version(&scope, cluster, ctx));
         let status = status::build(&scope, &plan, problem, version, ctx.clock.now());
         let postponed = ctx.statuses.write_throttled(&api, &scope.pool, status).await?;
         if let Some(error) = error {
@@ -215,23 +137,6 @@ impl Reconciler {
         let interval = jitter(&*ctx.random, interval);
         Ok(Action::requeue(postponed.map_or(interval, |postponed| postponed.min(interval))))
     }
-}
-
-/// Returns the pool's cluster with the settings that it runs with.
-async fn cluster_of(pool: &NodePool, ctx: &ControllerContext) -> Result<Option<DevCluster>, ReconcileError> {
-    let Some(cluster) = ctx.caches.cluster(&metadata::namespace(pool), &pool.spec.cluster_ref.name) else {
-        return Ok(None);
-    };
-    if applied_settings(&cluster, None).is_some() {
-        return Ok(Some(as_applied(cluster, None)));
-    }
-    // The cluster reports unusable allocations.
-    let stored = ctx
-        .cluster_state
-        .allocations(&cluster)
-        .await
-        .or_else(|error| if error.is_permanent() { Ok(None) } else { Err(error) })?;
-    Ok(Some(as_applied(cluster, stored.as_ref().map(|stored| &stored.allocations))))
 }
 
 /// Publishes that machines could not be created or deleted, and returns the summary for the status; none for a conflict.

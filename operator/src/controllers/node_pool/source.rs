@@ -4,7 +4,7 @@ use seedbed_crds::conditions::Reason;
 use seedbed_planner::conditions::ReadySummary;
 use seedbed_planner::node_pool::Effect;
 
-use super::PoolScope;
+use super::scope::PoolScope;
 use crate::cache::live;
 use crate::cluster_state::lock;
 use crate::error::ReconcileError;

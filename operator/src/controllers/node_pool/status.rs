@@ -8,8 +8,8 @@ use seedbed_planner::decision::Wait;
 use seedbed_planner::hibernation;
 use seedbed_planner::node_pool::{PoolPlan, Size};
 
-use super::PoolScope;
 use super::machines::selector;
+use super::scope::PoolScope;
 use crate::kube_ext::metadata;
 use crate::resources::machine;
 use crate::resources::worker_readiness::WorkerReadiness;

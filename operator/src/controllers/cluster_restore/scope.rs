@@ -1,0 +1,28 @@
+//! The objects that a `ClusterRestore` refers to.
+
+use kube::ResourceExt;
+use seedbed_crds::{DevCluster, DevMachine, NodePool};
+use seedbed_planner::snapshot::Contents;
+
+use crate::reconcile::snapshots::Source;
+
+/// What the effects need.
+#[derive(Default)]
+pub struct Scope {
+    pub cluster: Option<DevCluster>,
+    pub source: Option<Source>,
+    pub pools: Vec<NodePool>,
+    /// The machines from before the restore.
+    pub old: Vec<DevMachine>,
+    pub lock_version: Option<String>,
+}
+
+impl Scope {
+    /// Returns the pool that takes the workers of this pool of the snapshot.
+    pub fn pool_for(&self, name: &str, contents: &Contents) -> Option<&NodePool> {
+        let is_own = self.cluster.as_ref().is_some_and(|cluster| cluster.name_any() == contents.name);
+        let inherits =
+            |pool: &&NodePool| !is_own && pool.spec.source.as_ref().is_some_and(|source| source.pool == name);
+        self.pools.iter().find(inherits).or_else(|| self.pools.iter().find(|pool| pool.name_any() == name))
+    }
+}
