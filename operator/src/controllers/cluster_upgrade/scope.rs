@@ -14,6 +14,7 @@ use seedbed_planner::names;
 use seedbed_planner::node_pool::Rollout;
 use seedbed_planner::upgrade::Version;
 
+use crate::cache::live;
 use crate::capabilities;
 use crate::child::ChildCluster;
 use crate::error::ReconcileError;
@@ -196,4 +197,26 @@ fn workers(pool: &NodePool, is_rollback: bool, ctx: &ControllerContext) -> Vec<D
 
 fn non_empty(machines: Vec<&DevMachine>) -> Option<Vec<DevMachine>> {
     (!machines.is_empty()).then(|| machines.into_iter().cloned().collect())
+}
+
+/// Returns the cluster of the upgrade; none if it was deleted, even if another one has its name.
+pub async fn cluster_of(
+    upgrade: &ClusterUpgrade,
+    entry: &JournalEntry,
+    ctx: &ControllerContext,
+) -> Result<Option<DevCluster>, ReconcileError> {
+    let (namespace, name) = (metadata::namespace(upgrade), &upgrade.spec.cluster_ref.name);
+    let is_same = |uid: Option<&String>, is_deleting: bool| uid == Some(&entry.cluster_uid) && !is_deleting;
+    if let Some(cluster) = ctx.caches.cluster(&namespace, name)
+        && is_same(cluster.metadata.uid.as_ref(), cluster.metadata.deletion_timestamp.is_some())
+    {
+        return Ok(Some(cluster));
+    }
+    // The cache may be stale.
+    let found = live::metadata::<DevCluster>(&ctx.client, &namespace, name).await?;
+    if found.is_some_and(|found| is_same(found.uid.as_ref(), found.deletion_timestamp.is_some())) {
+        let object = format!("DevCluster {namespace}/{name}");
+        return Err(ReconcileError::Conflict { object });
+    }
+    Ok(None)
 }

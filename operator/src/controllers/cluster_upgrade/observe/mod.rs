@@ -1,5 +1,9 @@
 //! Observes what the next decision of an upgrade depends on, and only as much as the current step needs.
 
+mod health;
+pub mod interruptions;
+mod machines;
+
 use seedbed_crds::conditions::condition;
 use seedbed_crds::{OnFailureAfterCommit, UpgradePhase, UpgradeStep, UpgradeStepState};
 use seedbed_planner::addons::pending_update;
@@ -7,9 +11,9 @@ use seedbed_planner::upgrade::Version;
 use seedbed_planner::upgrade::execution::{Health, SoakObservation, UpgradeObservation, UpgradeState};
 use seedbed_planner::{Cause, Observed};
 
+use self::health::{health, soak};
+use self::machines::{has_snapshot, is_rolling_back, observe_machines, unknown_machine};
 use super::Reconciler;
-use super::observe_health::{health, soak};
-use super::observe_machine::{has_snapshot, is_rolling_back, observe_machines, unknown_machine};
 use super::scope::{MachineTarget, UpgradeScope};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;

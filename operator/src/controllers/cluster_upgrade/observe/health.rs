@@ -13,9 +13,9 @@ use seedbed_planner::upgrade::execution::health::{self, HealthObservation, Joine
 use seedbed_planner::upgrade::execution::{Health, SoakObservation};
 use seedbed_planner::upgrade::preflight::ControlPlanePod;
 
-use super::scope::UpgradeScope;
-use super::{Reconciler, checks};
 use crate::child::nodes;
+use crate::controllers::cluster_upgrade::scope::UpgradeScope;
+use crate::controllers::cluster_upgrade::{Reconciler, checks};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 

@@ -1,5 +1,8 @@
 //! Runs the preflight: observes the cluster, plans the upgrade, and checks what prevents it.
 
+pub mod guest_info;
+mod guest_info_parser;
+
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Node;
@@ -22,7 +25,7 @@ use seedbed_planner::upgrade::version::upgrade_kind;
 use seedbed_planner::upgrade::{Plan, UpgradeTargets, Version, plan, settings_plan};
 
 use super::settings::{self, PlannedChange};
-use super::{Reconciler, checks, guest_info};
+use super::{Reconciler, checks};
 use crate::child::{CachedState, ChildCluster, nodes};
 use crate::error::ReconcileError;
 use crate::hosts::capacity::{host_capacity, resource_request};

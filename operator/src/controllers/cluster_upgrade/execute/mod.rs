@@ -1,4 +1,7 @@
-//! Executes one effect of an upgrade on a machine. Every effect is idempotent.
+//! Executes the effects of an upgrade. Every effect is idempotent.
+
+mod job;
+pub mod lifecycle;
 
 use seedbed_crds::UpgradeStep;
 use seedbed_hypervisor::{AttachedDisk, VolumeFormat};
@@ -6,15 +9,15 @@ use seedbed_kubeadm::upgrade::DISK_SERIAL;
 use seedbed_planner::upgrade::Effect;
 use seedbed_planner::upgrade::execution::UpgradeState;
 
+use super::resize;
 use super::scope::{MachineTarget, UpgradeScope};
-use super::{job, resize};
 use crate::child::drain;
 use crate::error::{ReconcileError, StepKind};
 use crate::hosts::releases;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 
-/// Executes the effect. Returns what blocks a drain.
+/// Executes the effect on one machine. Returns what blocks a drain.
 pub async fn execute(
     effect: Effect,
     scope: &UpgradeScope,

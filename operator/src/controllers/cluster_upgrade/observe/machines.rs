@@ -8,9 +8,9 @@ use seedbed_planner::machine::{Drain, Outage};
 use seedbed_planner::upgrade::execution::{Job, Machine, Node as NodeView, UpgradeState};
 use seedbed_planner::{Cause, Observed};
 
-use super::Reconciler;
-use super::scope::{MachineTarget, UpgradeScope};
 use crate::child::{CORDONED_BY_ANNOTATION, nodes};
+use crate::controllers::cluster_upgrade::scope::{MachineTarget, UpgradeScope};
+use crate::controllers::cluster_upgrade::{Reconciler, resize};
 use crate::hosts::guest_jobs::{JobProgress, job_progress};
 use crate::kube_ext::metadata;
 use crate::resources::machine::is_bootstrapped;
@@ -52,7 +52,7 @@ async fn observe_machine(
         return unknown_machine(&machine.name, step, "has not joined the cluster yet".into());
     }
     if step.phase == UpgradePhase::Resize {
-        machine.job = super::resize::progress(scope, step, &target.machine, &reconciler.ctx).await;
+        machine.job = resize::progress(scope, step, &target.machine, &reconciler.ctx).await;
         return machine;
     }
     machine.reverts_disk = upgrade_state.reverts_disk(&machine.name);

@@ -166,3 +166,57 @@ fn phase(upgrade_state: &UpgradeState, summary: &ReadySummary) -> String {
             .map_or_else(String::new, |step| step.phase.as_str().to_owned()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::testing::kstatus::{Kstatus, assert_phases};
+    use crate::testing::objects::new_object;
+
+    /// Returns the record of a started upgrade with these states of its steps, and the cause of its rollback.
+    fn entry(states: [&str; 3], undo_cause: Option<&str>) -> JournalEntry {
+        let step = |(phase, state): (&str, &str)| {
+            json!({
+                "id": phase, "phase": phase, "state": state, "message": "m",
+                "target": {"kind": "DevCluster", "name": "demo"},
+            })
+        };
+        let steps: Vec<Value> =
+            ["Preflight", "Snapshot", "Commit"].into_iter().zip(states).map(step).collect();
+        let rollback =
+            undo_cause.map(|cause| json!({"cause": cause, "message": "m", "since": "2026-01-01T00:00:00Z"}));
+        serde_json::from_value(json!({
+            "name": "demo", "uid": "1", "clusterUid": "2", "from": "v1.35.4", "to": "v1.36.3",
+            "steps": steps, "rollback": rollback, "transitions": 1,
+        }))
+        .unwrap()
+    }
+
+    fn started(entry: &JournalEntry, wait: Option<&Wait>) -> ClusterUpgrade {
+        let upgrade: ClusterUpgrade =
+            new_object(&json!({"clusterRef": {"name": "demo"}, "version": "v1.36.3"}));
+        let status = build(&upgrade, entry, wait, Timestamp::UNIX_EPOCH);
+        ClusterUpgrade { status: Some(status), ..upgrade }
+    }
+
+    #[test]
+    fn kstatus_reads_every_phase_after_the_start() {
+        let running = entry(["Succeeded", "Running", "Planned"], None);
+        let approval = Wait::new(Reason::WaitingForApproval, "m");
+        let stalled = Wait { stalled: true, ..Wait::new(Reason::StepFailed, "m") };
+        let rolling_back = entry(["Succeeded", "RollingBack", "Planned"], Some("StepFailed"));
+        let rolled_back = |cause| started(&entry(["RolledBack", "RolledBack", "Planned"], Some(cause)), None);
+        assert_phases([
+            ("running", started(&running, None), Kstatus::InProgress),
+            ("waiting for approval", started(&running, Some(&approval)), Kstatus::InProgress),
+            ("stalled", started(&running, Some(&stalled)), Kstatus::Failed),
+            ("rolling back", started(&rolling_back, None), Kstatus::InProgress),
+            ("rolled back", rolled_back("StepFailed"), Kstatus::Failed),
+            ("restored from the etcd backup", rolled_back("FailedAfterCommit"), Kstatus::Failed),
+            ("cancelled", rolled_back("Cancelled"), Kstatus::Current),
+            ("done", started(&entry(["Succeeded"; 3], None), None), Kstatus::Current),
+        ]);
+    }
+}

@@ -6,8 +6,8 @@ use seedbed_kubeadm::upgrade::settings::{Change, Payload, Stage, merged};
 use seedbed_kubeadm::upgrade::{self as jobs, UpgradeJob};
 use seedbed_planner::upgrade::execution::UpgradeState;
 
-use super::scope::{MachineTarget, UpgradeScope};
-use super::settings;
+use crate::controllers::cluster_upgrade::scope::{MachineTarget, UpgradeScope};
+use crate::controllers::cluster_upgrade::settings;
 use crate::error::{ReconcileError, StepKind};
 use crate::hosts::guest_jobs;
 use crate::kube_ext::metadata;

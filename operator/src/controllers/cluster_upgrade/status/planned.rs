@@ -7,7 +7,7 @@ use seedbed_planner::conditions::{self, ReadySummary};
 use seedbed_planner::upgrade::preflight;
 use seedbed_planner::upgrade::preflight::{MAX_FINDINGS, count};
 
-use super::preflight::{PreflightOutcome, PreflightReport};
+use crate::controllers::cluster_upgrade::preflight::{PreflightOutcome, PreflightReport};
 
 /// Returns the status of an upgrade that was not started. `up_to_date` is the message for a cluster that
 /// already has the version.

@@ -11,7 +11,8 @@ use seedbed_kubeadm::upgrade::{GUEST_INFO_NAME, GUEST_INFO_SCRIPT};
 use seedbed_planner::Observed;
 use seedbed_planner::upgrade::preflight::GuestInfo;
 
-use super::{Reconciler, guest_info_parser};
+use super::guest_info_parser;
+use crate::controllers::cluster_upgrade::Reconciler;
 use crate::hosts::guest::guest_of;
 use crate::kube_ext::metadata;
 use crate::resources::machine;

@@ -1,45 +1,33 @@
-//! Continues a started upgrade: observes, decides, and then persists the next state or executes effects.
+//! Reconciles an upgrade that has started and not completed: observes, decides, and then persists the next state or executes effects.
 
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 use kube::Api;
 use kube::runtime::controller::Action;
+use seedbed_crds::ClusterUpgrade;
 use seedbed_crds::conditions::Reason;
-use seedbed_crds::{ClusterUpgrade, DevCluster};
 use seedbed_planner::decision::{Decision, RequeueHint, Wait};
 use seedbed_planner::effect::Effect as _;
 use seedbed_planner::upgrade::Effect;
 use seedbed_planner::upgrade::execution::{self, Machine, UpgradeDecision, UpgradeEvent, UpgradeState};
 
+use super::execute::lifecycle::{finish, release_lock};
 use super::record::{ActiveUpgrade, JournalState};
-use super::scope::{MachineTarget, UpgradeScope};
-use super::{Reconciler, checks, cluster_snapshots, execute, execution_status, observe_step};
-use crate::cache::live;
-use crate::cluster_state::lock::{self, LockState};
+use super::scope::{MachineTarget, UpgradeScope, cluster_of};
+use super::{Reconciler, checks, cluster_snapshots, execute, observe, status};
+use crate::cluster_state::lock;
 use crate::error::ReconcileError;
-use crate::hosts::guest::guest_of;
-use crate::kube_ext::client::MAX_REQUEST_LIFETIME;
 use crate::kube_ext::events::EventType;
 use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::describe;
 use crate::reconcile::decision::{POLL_INTERVAL, RETRY_INTERVAL};
 use crate::reconcile::{ControllerContext, finalizer};
-use crate::resources::machine::control_planes;
 use crate::resources::upgrade::JournalEntry;
 use crate::runtime::{effect, jitter};
 
 /// Time after which a blocked drain needs a user's attention.
 const DRAIN_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
-
-/// Clean-up after a completed upgrade, for requests that are executed late.
-#[derive(Debug, Clone, Copy)]
-pub enum CleanupState {
-    /// No request can be pending any more, and everything is cleaned up.
-    Done,
-    /// Requests may be pending since that time.
-    PendingSince(Duration),
-}
 
 /// Reconciles a started upgrade.
 pub async fn reconcile_active(
@@ -50,7 +38,7 @@ pub async fn reconcile_active(
     let ctx = &*reconciler.ctx;
     let client = &ctx.client;
     let ActiveUpgrade { entry, journal } = active;
-    let Some(cluster) = cluster(&upgrade, &entry, ctx).await? else {
+    let Some(cluster) = cluster_of(&upgrade, &entry, ctx).await? else {
         return abandon(upgrade, &entry, &journal, ctx).await;
     };
     let version = match journal {
@@ -94,7 +82,7 @@ pub async fn reconcile_active(
         }
     };
     let upgrade_state = entry.upgrade_state();
-    let (observed, targets) = observe_step::observe(&scope, &upgrade_state, reconciler).await;
+    let (observed, targets) = observe::observe(&scope, &upgrade_state, reconciler).await;
     let decision = execution::decide(&upgrade_state, &observed, ctx.clock.now());
     if let Some(wait) =
         cluster_snapshots::keep(&upgrade, &scope.cluster, &upgrade_state, &decision, ctx).await?
@@ -127,28 +115,6 @@ pub async fn reconcile_active(
     }
 }
 
-/// Returns the cluster of the upgrade; none if it was deleted, even if another one has its name.
-async fn cluster(
-    upgrade: &ClusterUpgrade,
-    entry: &JournalEntry,
-    ctx: &ControllerContext,
-) -> Result<Option<DevCluster>, ReconcileError> {
-    let (namespace, name) = (metadata::namespace(upgrade), &upgrade.spec.cluster_ref.name);
-    let is_same = |uid: Option<&String>, is_deleting: bool| uid == Some(&entry.cluster_uid) && !is_deleting;
-    if let Some(cluster) = ctx.caches.cluster(&namespace, name)
-        && is_same(cluster.metadata.uid.as_ref(), cluster.metadata.deletion_timestamp.is_some())
-    {
-        return Ok(Some(cluster));
-    }
-    // The cache may be stale.
-    let found = live::metadata::<DevCluster>(&ctx.client, &namespace, name).await?;
-    if found.is_some_and(|found| is_same(found.uid.as_ref(), found.deletion_timestamp.is_some())) {
-        let object = format!("DevCluster {namespace}/{name}");
-        return Err(ReconcileError::Conflict { object });
-    }
-    Ok(None)
-}
-
 /// Finishes an upgrade whose cluster is deleted or being deleted.
 async fn abandon(
     upgrade: ClusterUpgrade,
@@ -170,134 +136,6 @@ async fn abandon(
     );
     let wait = Wait { stalled: true, ..Wait::new(Reason::ClusterNotFound, message) };
     update_status(&upgrade, entry, Some(wait), super::RESYNC_INTERVAL, ctx).await
-}
-
-/// Releases the upgrade lock and the finalizer of a completed upgrade.
-pub async fn reconcile_finished(
-    upgrade: ClusterUpgrade,
-    entry: &JournalEntry,
-    reconciler: &Reconciler,
-) -> Result<Action, ReconcileError> {
-    let ctx = &*reconciler.ctx;
-    if finalizer::is_set(&upgrade) {
-        remove_checks(&upgrade, entry, ctx).await?;
-        finish(&upgrade, ctx).await?;
-        return clean_up_late_writes(&upgrade, reconciler).await;
-    }
-    let api = Api::<ClusterUpgrade>::namespaced(ctx.client.clone(), &metadata::namespace(&upgrade));
-    let status = execution_status::build(&upgrade, entry, None, ctx.clock.now());
-    ctx.statuses.write_throttled(&api, &upgrade, status).await?;
-    clean_up_late_writes(&upgrade, reconciler).await
-}
-
-/// Releases the upgrade lock again after the maximum lifetime of a request. A delayed request can create the
-/// journal after the upgrade has completed, and would block all further upgrades.
-async fn clean_up_late_writes(
-    upgrade: &ClusterUpgrade,
-    reconciler: &Reconciler,
-) -> Result<Action, ReconcileError> {
-    let ctx = &*reconciler.ctx;
-    let uid = metadata::uid(upgrade);
-    let now = ctx.clock.elapsed();
-    let since = match reconciler.cleanups.get(&uid, now) {
-        Some(CleanupState::Done) => return Ok(Action::await_change()),
-        Some(CleanupState::PendingSince(since)) => since,
-        None => {
-            reconciler.cleanups.insert(&uid, CleanupState::PendingSince(now), now);
-            now
-        }
-    };
-    let remaining = MAX_REQUEST_LIFETIME.saturating_sub(now.saturating_sub(since));
-    if !remaining.is_zero() {
-        return Ok(Action::requeue(remaining));
-    }
-    if let LockState::Ours(..) = lock::state(&ctx.client, upgrade).await? {
-        release_lock(upgrade, ctx).await?;
-    }
-    commit_late_snapshots(upgrade, ctx).await?;
-    reconciler.cleanups.insert(&uid, CleanupState::Done, now);
-    Ok(Action::await_change())
-}
-
-/// Commits snapshots that a delayed call created after the upgrade had completed. They would stay forever.
-async fn commit_late_snapshots(
-    upgrade: &ClusterUpgrade,
-    ctx: &ControllerContext,
-) -> Result<(), ReconcileError> {
-    let (namespace, name) = (metadata::namespace(upgrade), &upgrade.spec.cluster_ref.name);
-    let Some(cluster) = ctx.caches.cluster(&namespace, name) else {
-        return Ok(());
-    };
-    let Some(host) = ctx.caches.host_of(&cluster) else {
-        return Ok(());
-    };
-    let hypervisor = ctx.hosts.hypervisor(&host);
-    let machines = ctx.caches.machines_of_cluster(&cluster);
-    for machine in control_planes(&machines) {
-        let (domain, owner, _) = guest_of(machine, &cluster, hypervisor.clone(), &ctx.clock);
-        let found = hypervisor.domain(&domain).await?;
-        if found.is_none_or(|found| found.has_snapshot != Some(true))
-            || lock::is_locked(&ctx.client, &cluster).await?
-        {
-            continue;
-        }
-        let work = async {
-            let result = hypervisor.commit_snapshot(&domain, &owner).await;
-            result.map_err(ReconcileError::from)
-        };
-        let upgrade = describe(upgrade);
-        let object = format!("DevMachine {} of {upgrade}", metadata::name(machine));
-        effect::execute(object, Effect::CommitSnapshot, work).await?;
-    }
-    Ok(())
-}
-
-/// Deletes the Jobs of the upgrade's checks if the cluster still exists.
-async fn remove_checks(
-    upgrade: &ClusterUpgrade,
-    entry: &JournalEntry,
-    ctx: &ControllerContext,
-) -> Result<(), ReconcileError> {
-    if !entry.upgrade_state().has_started_checks() {
-        return Ok(());
-    }
-    let Some(cluster) = cluster(upgrade, entry, ctx).await? else {
-        return Ok(());
-    };
-    let stored = ctx.cluster_state.allocations(&cluster).await?;
-    let Some(child) = ctx.child_clients.client_for(&cluster, stored.as_ref()).await? else {
-        return Ok(());
-    };
-    let work = checks::remove(child.as_ref(), &entry.uid);
-    let result = effect::execute(describe(upgrade), Effect::DeleteCheckJobs, work).await;
-    if let Err(error) = &result {
-        ctx.statuses.publish_failure(upgrade, Effect::DeleteCheckJobs.describe(), error).await;
-    }
-    result
-}
-
-async fn finish(upgrade: &ClusterUpgrade, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    release_lock(upgrade, ctx).await?;
-    remove_finalizer(upgrade, ctx).await
-}
-
-async fn release_lock(upgrade: &ClusterUpgrade, ctx: &ControllerContext) -> Result<(), ReconcileError> {
-    let work = lock::release(&ctx.client, upgrade);
-    effect::execute(describe(upgrade), Effect::ReleaseLock, work).await
-}
-
-pub async fn remove_finalizer(
-    upgrade: &ClusterUpgrade,
-    ctx: &ControllerContext,
-) -> Result<(), ReconcileError> {
-    let work = async {
-        if upgrade.metadata.deletion_timestamp.is_some() {
-            ctx.writes.remove_finalizer(&ctx.client, upgrade).await
-        } else {
-            finalizer::remove(&ctx.client, upgrade).await
-        }
-    };
-    effect::execute(describe(upgrade), Effect::RemoveFinalizer, work).await
 }
 
 async fn execute_effects(
@@ -369,7 +207,7 @@ async fn update_status(
     ctx: &ControllerContext,
 ) -> Result<Action, ReconcileError> {
     let api = Api::<ClusterUpgrade>::namespaced(ctx.client.clone(), &metadata::namespace(upgrade));
-    let status = execution_status::build(upgrade, entry, wait.as_ref(), ctx.clock.now());
+    let status = status::started::build(upgrade, entry, wait.as_ref(), ctx.clock.now());
     let postponed = ctx.statuses.write_throttled(&api, upgrade, status).await?;
     let interval = if interval > POLL_INTERVAL { jitter(&*ctx.random, interval) } else { interval };
     Ok(Action::requeue(postponed.map_or(interval, |postponed| postponed.min(interval))))

@@ -1,0 +1,4 @@
+//! Builds the status of a `ClusterUpgrade`, without I/O.
+
+pub mod planned;
+pub mod started;
