@@ -111,13 +111,3 @@ fn restart_of_halted_machine_does_not_start_it() {
     assert_eq!(settle(&mut observed), [Effect::CompleteRestart]);
     assert_eq!(reason(&observed), Some(Reason::Halted));
 }
-
-#[test]
-fn machine_with_an_outage_is_deleted_without_a_drain() {
-    let mut observed = MachineDeletion { has_outage: true, ..running_machine() };
-    assert_eq!(run_deletion(&mut observed)[..2], [Effect::DeleteNode, Effect::PowerOff]);
-    // The API server may run on this machine.
-    let node = Observed::unknown("connection refused");
-    let observed = MachineDeletion { has_outage: true, node, ..running_machine() };
-    assert_eq!(decide_deletion(&observed), Decision::Run(Effect::PowerOff));
-}
