@@ -2,89 +2,26 @@
 //! upgrades.
 
 mod deletion;
+mod observation;
 
 use std::collections::BTreeSet;
 
 pub use deletion::{ClusterDeletion, decide_deletion};
-use seedbed_crds::MachineHealthCheck;
+pub use observation::{
+    AllocationState, ClusterObservation, ControlPlaneObservation, NetworkObservation, NetworkState,
+    NodesObservation, SecretsObservation, SnapshotUse, SpecError, UpgradesObservation,
+};
 use seedbed_crds::conditions::Reason;
 
 use crate::Observed;
 use crate::addons::{AddonChange, Addons};
 use crate::control_plane::{self, Change, ControlPlaneMachine};
-use crate::decision::{self, RequeueHint, Wait, stalled, unknown, wait};
-use crate::etcd_recovery::{self, Recovery, RecoveryObservation, Step};
-use crate::health_check::{self, CheckedMachine, HealthCheckResult};
+use crate::decision::{self, RequeueHint, stalled, unknown, wait};
+use crate::etcd_recovery::{self, Recovery, Step};
+use crate::health_check::{self, HealthCheckResult};
 use crate::upgrade::Version;
-use crate::upgrade::settings_target::{self, NewUpgrade, SettingsDecision, SettingsObservation};
-use crate::upgrade::version_target::{self, VersionDecision, VersionObservation};
-
-/// The observed state of a cluster that is not being deleted.
-#[derive(Debug, Clone)]
-#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
-pub struct ClusterObservation {
-    /// Whether `spec.paused` is set.
-    pub paused: bool,
-    /// An error in the spec that the schema cannot find, or else warnings about it.
-    pub spec: Result<Vec<String>, SpecError>,
-    /// Why a clone that is not initialized cannot use its snapshot.
-    pub source_problem: Option<Wait>,
-    /// The address indices of the snapshot's control planes that such a clone has not created.
-    pub missing_from_source: Vec<u32>,
-    /// The name of the restore that replaces the machines.
-    pub restore: Option<String>,
-    /// Whether the host is reachable.
-    pub host: Observed<()>,
-    pub allocations: AllocationState,
-    /// Whether another cluster has the same node CIDR and nothing was created with it here yet.
-    pub cidr_conflict: bool,
-    /// Whether all Secrets with certificate authorities exist. Observed only if there is a control plane
-    /// machine.
-    pub pki: bool,
-    /// Whether the owner references of the Secrets match the deletion policy.
-    pub secret_owners: bool,
-    pub network: Observed<NetworkState>,
-    /// Whether the network has DHCP reservations that no machine is allocated.
-    pub stale_reservations: bool,
-    /// Whether the network lacks the DHCP reservation of a running machine, because a late call or a user
-    /// removed it.
-    pub missing_reservations: bool,
-    /// The nodes whose machines no longer exist.
-    pub orphaned_nodes: Vec<String>,
-    /// The add-ons; none if the cluster has none, or if they cannot be read.
-    pub addons: Option<Addons>,
-    /// Whether an upgrade is in the step that updates the add-ons.
-    pub upgrade_updates_addons: bool,
-    /// Whether the preflight of the next upgrade has found errors.
-    pub preflight_failed: bool,
-    /// Whether the kubeconfig Secret exists and has the current address of the API server.
-    pub kubeconfig: bool,
-    /// Whether the control plane was ever initialized.
-    pub initialized: bool,
-    /// Whether the allocations record the initialization too. The status alone can be lost.
-    pub initialized_persisted: bool,
-    /// `spec.controlPlane.replicas`.
-    pub desired_control_planes: usize,
-    pub control_planes: Vec<ControlPlaneMachine>,
-    /// The indices that a new control plane machine must not get.
-    pub reserved_indices: BTreeSet<u32>,
-    /// The members of etcd and the progress of its recovery; none until the initialization is recorded.
-    pub etcd: Option<RecoveryObservation>,
-    pub health_check: Option<MachineHealthCheck>,
-    /// All machines; none while the cluster's API does not respond.
-    pub machines: Vec<CheckedMachine>,
-    /// Whether the address of the API server is known.
-    pub endpoint_known: bool,
-    /// Whether an upgrade of the cluster has started and not completed.
-    pub upgrading: bool,
-    /// The versions and upgrades; none until the control plane is initialized.
-    pub versions: Option<VersionObservation>,
-    /// Whether the allocations of an initialized cluster lack the settings that it runs with.
-    pub lacks_settings: bool,
-    /// None until they have them, and while the spec is invalid.
-    pub settings: Option<SettingsObservation>,
-    pub upgrade_history_limit: usize,
-}
+use crate::upgrade::settings_target::{self, NewUpgrade, SettingsDecision};
+use crate::upgrade::version_target::{self, VersionDecision};
 
 /// What follows from an observation for the parts of a cluster. The status reports all of it, and [`decide`] chooses one effect.
 #[derive(Debug, Clone, Default)]
@@ -103,14 +40,14 @@ pub struct Assessment {
 impl Assessment {
     /// `is_taken` returns true if the cluster's namespace has an upgrade with that name.
     pub fn of(observed: &ClusterObservation, is_taken: &dyn Fn(&str) -> bool) -> Self {
-        let versions = observed.versions.as_ref();
-        let limit = observed.upgrade_history_limit;
+        let versions = observed.upgrades.versions.as_ref();
+        let limit = observed.upgrades.history_limit;
         let version = versions.map(|versions| version_target::decide(versions, is_taken));
         Self {
-            recovery: observed.etcd.as_ref().and_then(etcd_recovery::next_step),
-            health: health_check::check(observed.health_check.as_ref(), &observed.machines),
+            recovery: observed.control_plane.etcd.as_ref().and_then(etcd_recovery::next_step),
+            health: health_check::check(observed.nodes.health_check.as_ref(), &observed.nodes.machines),
             addons: observed.addons.as_ref().and_then(Addons::next_change),
-            settings: observed.settings.as_ref().and_then(|settings| {
+            settings: observed.upgrades.settings.as_ref().and_then(|settings| {
                 Some(settings_target::decide(settings, versions?, version.as_ref()?, is_taken))
             }),
             version,
@@ -127,7 +64,7 @@ impl ClusterObservation {
     /// Returns true if kubeadm succeeded on a control plane machine that matches the current spec. Any other is
     /// still replaced, so it does not initialize the cluster.
     pub fn is_bootstrapped(&self) -> bool {
-        self.control_planes.iter().any(|machine| machine.bootstrapped && machine.up_to_date)
+        self.control_plane.machines.iter().any(|machine| machine.bootstrapped && machine.up_to_date)
     }
 
     /// Returns the name of the upgrade that changes of add-ons wait for. Its steps restart the API server, which interrupts Helm.
@@ -135,44 +72,14 @@ impl ClusterObservation {
     pub fn upgrade_before_addons<'a>(&self, assessment: &'a Assessment) -> Option<&'a str> {
         match &assessment.version {
             Some(VersionDecision::InProgress(name))
-                if !self.upgrade_updates_addons && (self.upgrading || !self.preflight_failed) =>
+                if !self.upgrades.updates_addons
+                    && (self.upgrades.active || !self.upgrades.preflight_failed) =>
             {
                 Some(name)
             }
             _ => None,
         }
     }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AllocationState {
-    /// The cluster has none yet.
-    Missing,
-    /// The cluster has all that its machines use, and at least a node CIDR.
-    Stored,
-    /// The cluster lacks some that it had.
-    Lost,
-    /// The cluster cannot use them. The value says why and what to do.
-    Unusable(String),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SpecError {
-    /// The reason for the condition.
-    pub reason: Reason,
-    /// What is wrong and how to fix it.
-    pub message: String,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NetworkState {
-    Active,
-    /// The network is active, and has other host aliases or peers than the spec.
-    Outdated,
-    /// The network does not exist or is not started.
-    Missing,
-    /// Another owner has a network with this name. The value says who.
-    Foreign(String),
 }
 
 crate::effect::effects! {
@@ -293,42 +200,42 @@ pub fn decide(observed: &ClusterObservation, assessment: &Assessment) -> Decisio
         return wait(Reason::Paused, "spec.paused is true", RequeueHint::Later);
     }
     // The garbage collector acts on a deletion in whatever state the cluster is.
-    if !observed.secret_owners {
+    if !observed.secrets.have_current_owners {
         return Decision::Run(Effect::UpdateSecretOwners);
     }
     if let Err(error) = &observed.spec {
         return stalled(error.reason, error.message.clone());
     }
-    if let Some(problem) = &observed.source_problem {
+    if let Some(problem) = &observed.snapshots.source_problem {
         return Decision::Wait(problem.clone());
     }
-    if let AllocationState::Unusable(why) = &observed.allocations {
+    if let AllocationState::Unusable(why) = &observed.network.allocations {
         return stalled(Reason::AllocationsUnusable, why.clone());
     }
     if let Observed::Unknown(why) = &observed.host {
         return unknown(Reason::HostUnreachable, why);
     }
-    match (&observed.allocations, &observed.network) {
+    match (&observed.network.allocations, &observed.network.state) {
         // The network may show that the allocations are lost.
         (AllocationState::Missing, Observed::Unknown(why)) => return unknown(Reason::HostUnreachable, why),
         (AllocationState::Missing, Observed::Known(_)) => return Decision::Run(Effect::Allocate),
         (AllocationState::Lost, _) => return Decision::Run(Effect::RestoreAllocations),
         _ => {}
     }
-    if observed.cidr_conflict && !observed.initialized {
+    if observed.network.cidr_conflict && !observed.control_plane.initialized {
         return Decision::Run(Effect::ReleaseNodeCidr);
     }
-    if observed.initialized && !observed.initialized_persisted {
+    if observed.control_plane.initialized && !observed.control_plane.initialized_persisted {
         return Decision::Run(Effect::PersistInitialized);
     }
-    if !observed.missing_from_source.is_empty() {
-        return Decision::Run(Effect::CloneControlPlanes(observed.missing_from_source.clone()));
+    if !observed.snapshots.missing_from_source.is_empty() {
+        return Decision::Run(Effect::CloneControlPlanes(observed.snapshots.missing_from_source.clone()));
     }
-    if observed.control_planes.is_empty() {
-        if let Some(restore) = &observed.restore {
+    if observed.control_plane.machines.is_empty() {
+        if let Some(restore) = &observed.snapshots.restore {
             return wait_for_restore(restore);
         }
-        if observed.initialized {
+        if observed.control_plane.initialized {
             return stalled(
                 Reason::NotInitialized,
                 "the DevMachine of the control plane was deleted, together with the cluster's data: restore a snapshot, or delete the DevCluster and create it again",
@@ -338,10 +245,10 @@ pub fn decide(observed: &ClusterObservation, assessment: &Assessment) -> Decisio
         // has the reservation from the start.
         return Decision::Run(Effect::CreateControlPlane);
     }
-    if !observed.pki {
+    if !observed.secrets.pki {
         return decide_without_pki(observed);
     }
-    match &observed.network {
+    match &observed.network.state {
         Observed::Unknown(why) => return unknown(Reason::HostUnreachable, why),
         Observed::Known(NetworkState::Foreign(whose)) => {
             return stalled(
@@ -356,7 +263,7 @@ pub fn decide(observed: &ClusterObservation, assessment: &Assessment) -> Decisio
         Observed::Known(NetworkState::Active) => {}
     }
     let is_outdated = |machine: &ControlPlaneMachine| !machine.up_to_date && !machine.deleting;
-    if !observed.initialized && observed.control_planes.iter().any(is_outdated) {
+    if !observed.control_plane.initialized && observed.control_plane.machines.iter().any(is_outdated) {
         return Decision::Run(Effect::ReplaceControlPlane);
     }
     decide_maintenance(observed, assessment)
@@ -364,19 +271,19 @@ pub fn decide(observed: &ClusterObservation, assessment: &Assessment) -> Decisio
 
 /// Decides the next step for a cluster that has its network, its keys and a control plane machine.
 fn decide_maintenance(observed: &ClusterObservation, assessment: &Assessment) -> Decision {
-    if observed.lacks_settings {
+    if observed.control_plane.lacks_settings {
         return Decision::Run(Effect::RecordSettings);
     }
-    if observed.endpoint_known && !observed.kubeconfig {
+    if observed.endpoint_known && !observed.secrets.kubeconfig {
         return Decision::Run(Effect::WriteKubeconfig);
     }
-    if observed.stale_reservations {
+    if observed.network.stale_reservations {
         return Decision::Run(Effect::DeleteStaleReservations);
     }
-    if observed.missing_reservations {
+    if observed.network.missing_reservations {
         return Decision::Run(Effect::RestoreReservations);
     }
-    if let Some(restore) = &observed.restore {
+    if let Some(restore) = &observed.snapshots.restore {
         return wait_for_restore(restore);
     }
     // Everything below needs the cluster's API.
@@ -388,35 +295,37 @@ fn decide_maintenance(observed: &ClusterObservation, assessment: &Assessment) ->
         None => {}
     }
     // The upgrade changes no machine that is being deleted, and no machine can join in the middle of it.
-    if observed.upgrading && observed.control_planes.iter().any(|machine| machine.awaits_successor) {
+    if observed.upgrades.active
+        && observed.control_plane.machines.iter().any(|machine| machine.awaits_successor)
+    {
         return stalled(
             Reason::WaitingForReplacement,
             "the last control plane node was deleted during an upgrade, so it can be neither upgraded nor replaced: set spec.deletionPolicy to Snapshot, delete the DevCluster, and restore its final snapshot",
         );
     }
-    if !observed.orphaned_nodes.is_empty() {
-        return Decision::Run(Effect::DeleteOrphanedNodes(observed.orphaned_nodes.clone()));
+    if !observed.nodes.orphaned.is_empty() {
+        return Decision::Run(Effect::DeleteOrphanedNodes(observed.nodes.orphaned.clone()));
     }
     // The steps of an upgrade name the machines. One that has not started waits for these changes.
-    if !observed.upgrading
-        && observed.initialized
+    if !observed.upgrades.active
+        && observed.control_plane.initialized
         && let Some(change) = control_plane::next_change(
-            observed.desired_control_planes,
-            &observed.control_planes,
-            &observed.reserved_indices,
+            observed.control_plane.replicas,
+            &observed.control_plane.machines,
+            &observed.control_plane.reserved_indices,
         )
     {
         return Decision::Run(Effect::ScaleControlPlane(change));
     }
     // An upgrade makes nodes not Ready on purpose, but would wait for a lost machine for ever.
     if let (HealthCheckResult::Lost(name), _) | (HealthCheckResult::Replace(name), false) =
-        (&assessment.health, observed.upgrading)
+        (&assessment.health, observed.upgrades.active)
     {
         return Decision::Run(Effect::ReplaceUnhealthyMachine(name.clone()));
     }
-    let is_upgrading = observed.upgrading || observed.upgrade_before_addons(assessment).is_some();
+    let is_upgrading = observed.upgrades.active || observed.upgrade_before_addons(assessment).is_some();
     if let Some(change) = &assessment.addons
-        && (!is_upgrading || observed.upgrade_updates_addons)
+        && (!is_upgrading || observed.upgrades.updates_addons)
     {
         return Decision::Run(Effect::ChangeAddons(change.clone()));
     }
@@ -438,8 +347,9 @@ fn decide_maintenance(observed: &ClusterObservation, assessment: &Assessment) ->
     if !obsolete.is_empty() {
         return Decision::Run(Effect::DeleteUpgrades(obsolete));
     }
-    let protection = control_plane::protection(observed.desired_control_planes, &observed.control_planes);
-    protection.filter(|_| !observed.upgrading).cloned().map_or(Decision::Done, Decision::Wait)
+    let protection =
+        control_plane::protection(observed.control_plane.replicas, &observed.control_plane.machines);
+    protection.filter(|_| !observed.upgrades.active).cloned().map_or(Decision::Done, Decision::Wait)
 }
 
 fn wait_for_restore(restore: &str) -> Decision {
@@ -449,14 +359,14 @@ fn wait_for_restore(restore: &str) -> Decision {
 /// Decides the next step if certificate authorities are missing. A control plane that was started with the
 /// old ones does not trust new ones, so new ones are created only for a new control plane.
 fn decide_without_pki(observed: &ClusterObservation) -> Decision {
-    if observed.initialized {
+    if observed.control_plane.initialized {
         return stalled(
             Reason::ClusterKeysMissing,
             "a Secret with the cluster's certificate authorities or keys was deleted, and the nodes do not trust new ones: restore the Secret from a backup or from /etc/kubernetes/pki of the control plane machine, or delete the DevCluster and create it again",
         );
     }
     let mut with_old_keys =
-        observed.control_planes.iter().filter(|machine| machine.kubeadm_started).peekable();
+        observed.control_plane.machines.iter().filter(|machine| machine.kubeadm_started).peekable();
     if with_old_keys.peek().is_none() {
         return Decision::Run(Effect::CreatePki);
     }
@@ -480,35 +390,35 @@ mod tests {
             paused: false,
             spec: Ok(Vec::new()),
             host: Observed::Known(()),
-            allocations: AllocationState::Missing,
-            source_problem: None,
-            missing_from_source: Vec::new(),
-            restore: None,
-            cidr_conflict: false,
-            pki: false,
-            secret_owners: true,
-            network: Observed::Known(NetworkState::Missing),
-            stale_reservations: false,
-            missing_reservations: false,
-            orphaned_nodes: Vec::new(),
+            network: NetworkObservation {
+                allocations: AllocationState::Missing,
+                cidr_conflict: false,
+                state: Observed::Known(NetworkState::Missing),
+                stale_reservations: false,
+                missing_reservations: false,
+            },
+            snapshots: SnapshotUse { source_problem: None, missing_from_source: Vec::new(), restore: None },
+            secrets: SecretsObservation { pki: false, have_current_owners: true, kubeconfig: false },
             addons: None,
-            reserved_indices: BTreeSet::new(),
-            etcd: None,
-            health_check: None,
-            machines: Vec::new(),
-            versions: None,
-            upgrade_history_limit: 0,
-            upgrade_updates_addons: false,
-            preflight_failed: false,
-            kubeconfig: false,
-            initialized: false,
-            initialized_persisted: false,
-            desired_control_planes: 1,
-            upgrading: false,
-            control_planes: Vec::new(),
+            control_plane: ControlPlaneObservation {
+                reserved_indices: BTreeSet::new(),
+                etcd: None,
+                initialized: false,
+                initialized_persisted: false,
+                replicas: 1,
+                machines: Vec::new(),
+                lacks_settings: false,
+            },
+            nodes: NodesObservation { orphaned: Vec::new(), health_check: None, machines: Vec::new() },
+            upgrades: UpgradesObservation {
+                versions: None,
+                history_limit: 0,
+                updates_addons: false,
+                preflight_failed: false,
+                active: false,
+                settings: None,
+            },
             endpoint_known: false,
-            settings: None,
-            lacks_settings: false,
         }
     }
 
@@ -528,14 +438,14 @@ mod tests {
     /// Returns the cluster after the effect. A control plane machine is allocated its address at once.
     fn after(mut observed: ClusterObservation, effect: &Effect) -> ClusterObservation {
         match effect {
-            Effect::Allocate => observed.allocations = AllocationState::Stored,
+            Effect::Allocate => observed.network.allocations = AllocationState::Stored,
             Effect::CreateControlPlane => {
-                observed.control_planes = vec![control_plane_machine(false)];
+                observed.control_plane.machines = vec![control_plane_machine(false)];
                 observed.endpoint_known = true;
             }
-            Effect::CreatePki => observed.pki = true,
-            Effect::EnsureNetwork => observed.network = Observed::Known(NetworkState::Active),
-            Effect::WriteKubeconfig => observed.kubeconfig = true,
+            Effect::CreatePki => observed.secrets.pki = true,
+            Effect::EnsureNetwork => observed.network.state = Observed::Known(NetworkState::Active),
+            Effect::WriteKubeconfig => observed.secrets.kubeconfig = true,
             other => panic!("unexpected for a new cluster: {other:?}"),
         }
         observed
@@ -565,27 +475,42 @@ mod tests {
     #[test]
     fn only_a_new_cluster_is_allocated_a_node_cidr() {
         let unreachable = Observed::unknown("no answer");
-        let unknown = decide(&ClusterObservation { network: unreachable, ..new_cluster() });
+        let unknown = decide(&ClusterObservation {
+            network: NetworkObservation { state: unreachable, ..new_cluster().network },
+            ..new_cluster()
+        });
         assert!(matches!(unknown, Decision::Wait(Wait { reason: Reason::HostUnreachable, .. })));
-        let lost = ClusterObservation { allocations: AllocationState::Lost, ..new_cluster() };
+        let lost = ClusterObservation {
+            network: NetworkObservation { allocations: AllocationState::Lost, ..new_cluster().network },
+            ..new_cluster()
+        };
         assert_eq!(decide(&lost), Decision::Run(Effect::RestoreAllocations));
     }
 
     #[test]
     fn conflicting_cidr_is_released_only_before_initialization() {
-        let mut observed =
-            ClusterObservation { allocations: AllocationState::Stored, cidr_conflict: true, ..new_cluster() };
+        let mut observed = ClusterObservation {
+            network: NetworkObservation {
+                allocations: AllocationState::Stored,
+                cidr_conflict: true,
+                ..new_cluster().network
+            },
+            ..new_cluster()
+        };
         assert_eq!(decide(&observed), Decision::Run(Effect::ReleaseNodeCidr));
-        (observed.initialized, observed.initialized_persisted) = (true, true);
+        (observed.control_plane.initialized, observed.control_plane.initialized_persisted) = (true, true);
         assert_ne!(decide(&observed), Decision::Run(Effect::ReleaseNodeCidr));
     }
 
     fn decide_without_pki(initialized: bool, kubeadm_started: bool) -> Decision {
         decide(&ClusterObservation {
-            initialized,
-            initialized_persisted: initialized,
-            allocations: AllocationState::Stored,
-            control_planes: vec![control_plane_machine(kubeadm_started)],
+            control_plane: ControlPlaneObservation {
+                initialized,
+                initialized_persisted: initialized,
+                machines: vec![control_plane_machine(kubeadm_started)],
+                ..new_cluster().control_plane
+            },
+            network: NetworkObservation { allocations: AllocationState::Stored, ..new_cluster().network },
             ..new_cluster()
         })
     }
@@ -607,22 +532,28 @@ mod tests {
     fn every_machine_with_old_keys_is_replaced() {
         let deleting = ControlPlaneMachine { deleting: true, ..control_plane_machine(true) };
         let mut observed = ClusterObservation {
-            allocations: AllocationState::Stored,
-            control_planes: vec![deleting, control_plane_machine(true)],
+            network: NetworkObservation { allocations: AllocationState::Stored, ..new_cluster().network },
+            control_plane: ControlPlaneObservation {
+                machines: vec![deleting, control_plane_machine(true)],
+                ..new_cluster().control_plane
+            },
             ..new_cluster()
         };
         assert_eq!(decide(&observed), Decision::Run(Effect::ReplaceControlPlane));
-        observed.control_planes.pop();
+        observed.control_plane.machines.pop();
         assert_eq!(decide(&observed), Decision::Done);
     }
 
     #[test]
     fn lost_control_plane_is_not_recreated() {
         let observed = ClusterObservation {
-            initialized: true,
-            initialized_persisted: true,
-            allocations: AllocationState::Stored,
-            pki: true,
+            control_plane: ControlPlaneObservation {
+                initialized: true,
+                initialized_persisted: true,
+                ..new_cluster().control_plane
+            },
+            network: NetworkObservation { allocations: AllocationState::Stored, ..new_cluster().network },
+            secrets: SecretsObservation { pki: true, ..new_cluster().secrets },
             ..new_cluster()
         };
         assert!(matches!(
@@ -635,16 +566,21 @@ mod tests {
     fn control_plane_grows_only_once_it_is_initialized_and_not_upgraded() {
         let ready = ControlPlaneMachine { bootstrapped: true, ready: true, ..control_plane_machine(true) };
         let mut observed = ClusterObservation {
-            allocations: AllocationState::Stored,
-            pki: true,
-            network: Observed::Known(NetworkState::Active),
-            desired_control_planes: 3,
-            control_planes: vec![ready],
-            kubeconfig: true,
+            network: NetworkObservation {
+                allocations: AllocationState::Stored,
+                state: Observed::Known(NetworkState::Active),
+                ..new_cluster().network
+            },
+            secrets: SecretsObservation { pki: true, kubeconfig: true, ..new_cluster().secrets },
+            control_plane: ControlPlaneObservation {
+                replicas: 3,
+                machines: vec![ready],
+                ..new_cluster().control_plane
+            },
             ..new_cluster()
         };
         assert_eq!(decide(&observed), Decision::Done);
-        (observed.initialized, observed.initialized_persisted) = (true, true);
+        (observed.control_plane.initialized, observed.control_plane.initialized_persisted) = (true, true);
         assert_eq!(decide(&observed), Decision::Run(Effect::ScaleControlPlane(Change::Create(1))));
         // An upgrade starts only after this change.
         let version = Some(VersionDecision::InProgress("demo-v1-36-3".into()));
@@ -653,13 +589,13 @@ mod tests {
             super::decide(&observed, &assessment),
             Decision::Run(Effect::ScaleControlPlane(Change::Create(1)))
         );
-        observed.upgrading = true;
+        observed.upgrades.active = true;
         assert_eq!(super::decide(&observed, &assessment), Decision::Done);
         // Nor is a machine replaced during an upgrade.
-        observed.desired_control_planes = 1;
+        observed.control_plane.replicas = 1;
         assessment.health = HealthCheckResult::Replace("demo-workers-0".into());
         assert_eq!(super::decide(&observed, &assessment), Decision::Done);
-        observed.upgrading = false;
+        observed.upgrades.active = false;
         assert_eq!(
             super::decide(&observed, &assessment),
             Decision::Run(Effect::ReplaceUnhealthyMachine("demo-workers-0".into()))
@@ -669,18 +605,23 @@ mod tests {
     #[test]
     fn initialized_control_plane_is_recorded_and_never_replaced() {
         let mut observed = ClusterObservation {
-            initialized: true,
-            allocations: AllocationState::Stored,
-            pki: true,
-            network: Observed::Known(NetworkState::Active),
-            control_planes: vec![ControlPlaneMachine { up_to_date: false, ..control_plane_machine(false) }],
-            kubeconfig: true,
+            control_plane: ControlPlaneObservation {
+                initialized: true,
+                machines: vec![ControlPlaneMachine { up_to_date: false, ..control_plane_machine(false) }],
+                ..new_cluster().control_plane
+            },
+            network: NetworkObservation {
+                allocations: AllocationState::Stored,
+                state: Observed::Known(NetworkState::Active),
+                ..new_cluster().network
+            },
+            secrets: SecretsObservation { pki: true, kubeconfig: true, ..new_cluster().secrets },
             ..new_cluster()
         };
         assert_eq!(decide(&observed), Decision::Run(Effect::PersistInitialized));
-        observed.initialized_persisted = true;
+        observed.control_plane.initialized_persisted = true;
         assert_eq!(decide(&observed), Decision::Done);
-        (observed.initialized, observed.initialized_persisted) = (false, false);
+        (observed.control_plane.initialized, observed.control_plane.initialized_persisted) = (false, false);
         assert_eq!(decide(&observed), Decision::Run(Effect::ReplaceControlPlane));
     }
 }

@@ -168,7 +168,7 @@ async fn reconcile_normal(
         execute_decision(cluster::decide(&observed, &assessment), &scope.cluster, ctx, execute).await;
     if decision == Decision::Run(cluster::Effect::RestoreAllocations)
         && error.is_none()
-        && !observed.initialized
+        && !observed.control_plane.initialized
     {
         // The restored allocations may know better than the status that follows from this observation.
         return Ok(Action::requeue(POLL_INTERVAL));
@@ -189,7 +189,8 @@ async fn reconcile_normal(
     }
     let mut interval =
         requeue_after(&decision, cluster::Effect::completes_asynchronously, &*ctx.random).min(due);
-    if let Some(settings) = observed.settings.as_ref().filter(|settings| settings.until_renewal.is_positive())
+    if let Some(settings) =
+        observed.upgrades.settings.as_ref().filter(|settings| settings.until_renewal.is_positive())
     {
         interval = interval.min(settings.until_renewal.unsigned_abs());
     }

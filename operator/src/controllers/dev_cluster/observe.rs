@@ -2,7 +2,10 @@
 
 use kube::core::ObjectMeta;
 use seedbed_crds::{DeletionPolicy, DevCluster, DevMachine};
-use seedbed_planner::cluster::{AllocationState, ClusterDeletion, ClusterObservation};
+use seedbed_planner::cluster::{
+    AllocationState, ClusterDeletion, ClusterObservation, ControlPlaneObservation, NetworkObservation,
+    NodesObservation, SecretsObservation, SnapshotUse, UpgradesObservation,
+};
 use seedbed_planner::control_plane::ControlPlaneMachine;
 use seedbed_planner::machine_template::{FileContents, Template};
 use seedbed_planner::{Observed, local_volumes, machine_template, names};
@@ -54,6 +57,71 @@ pub async fn observe(
     Ok(ClusterObservation {
         paused: scope.cluster.spec.paused,
         spec: validation::validate(scope, &files, lacks_network, ctx).await?,
+        snapshots: observe_snapshots(scope, ctx),
+        host: match &scope.host {
+            None => Observed::unknown("the HypervisorHost does not exist"),
+            Some((_, hypervisor)) => Observed::from(hypervisor.host().await).map(drop),
+        },
+        network: NetworkObservation {
+            allocations: match (&scope.allocations_problem, stored) {
+                (Some(problem), _) => AllocationState::Unusable(problem.clone()),
+                _ if lost_allocations::exist(scope, found_network) => AllocationState::Lost,
+                (None, Some(_)) => AllocationState::Stored,
+                (None, None) => AllocationState::Missing,
+            },
+            cidr_conflict: network::has_cidr_conflict(scope, ctx).await?,
+            stale_reservations: stored.is_some_and(|stored| {
+                network::current_allocations(stored, &scope.machines) != stored.allocations
+                    || !network::stale_reservations(scope, stored, found_network).is_empty()
+            }),
+            missing_reservations: stored.is_some_and(|stored| {
+                !network::missing_reservations(scope, stored, found_network).is_empty()
+            }),
+            state: network::state(scope, network_info),
+        },
+        secrets: SecretsObservation {
+            pki,
+            have_current_owners: !pki || ctx.cluster_state.has_current_secret_owners(&scope.cluster).await?,
+            // There is no kubeconfig before there are keys.
+            kubeconfig: (pki || initialized)
+                && ctx.cluster_state.has_kubeconfig(&scope.cluster, stored).await?,
+        },
+        control_plane: ControlPlaneObservation {
+            initialized,
+            initialized_persisted: stored.is_some_and(|stored| stored.allocations.initialized),
+            replicas: scope.desired_control_planes(),
+            machines: control_planes
+                .into_iter()
+                .map(|machine| ControlPlaneMachine {
+                    up_to_date: files
+                        .contents
+                        .as_ref()
+                        .is_ok_and(|contents| is_up_to_date(scope, machine, contents)),
+                    kubeadm_started: with_keys.contains(&metadata::uid(machine)),
+                    ..control_plane_machine(scope, machine)
+                })
+                .collect(),
+            reserved_indices: local_volumes::reserved_indices(
+                &scope.volumes,
+                &names::control_plane_prefix(&name),
+            ),
+            etcd: etcd_recovery::observe(scope, ctx).await?,
+            lacks_settings: initialized
+                && scope.allocations().is_some_and(|stored| stored.settings.is_none()),
+        },
+        nodes: NodesObservation {
+            orphaned: orphaned_nodes::names(scope),
+            health_check: scope.cluster.spec.machine_health_check.clone(),
+            machines: health_check::observe(scope, &*ctx.clock),
+        },
+        endpoint_known: api_server.is_some(),
+        addons: addons::for_planner(scope, addons),
+        upgrades: observe_upgrades(scope, files.contents.as_ref().ok(), ctx),
+    })
+}
+
+fn observe_snapshots(scope: &ClusterScope, ctx: &ControllerContext) -> SnapshotUse {
+    SnapshotUse {
         source_problem: scope
             .source
             .as_ref()
@@ -66,70 +134,23 @@ pub async fn observe(
             .filter_map(|member| member.pool().is_none().then_some(member.address_index))
             .collect(),
         restore: ctx.caches.active_restore(&scope.cluster).as_ref().map(metadata::name),
-        host: match &scope.host {
-            None => Observed::unknown("the HypervisorHost does not exist"),
-            Some((_, hypervisor)) => Observed::from(hypervisor.host().await).map(drop),
-        },
-        allocations: match (&scope.allocations_problem, stored) {
-            (Some(problem), _) => AllocationState::Unusable(problem.clone()),
-            _ if lost_allocations::exist(scope, found_network) => AllocationState::Lost,
-            (None, Some(_)) => AllocationState::Stored,
-            (None, None) => AllocationState::Missing,
-        },
-        cidr_conflict: network::has_cidr_conflict(scope, ctx).await?,
-        pki,
-        secret_owners: !pki || ctx.cluster_state.has_current_secret_owners(&scope.cluster).await?,
-        stale_reservations: stored.is_some_and(|stored| {
-            network::current_allocations(stored, &scope.machines) != stored.allocations
-                || !network::stale_reservations(scope, stored, found_network).is_empty()
-        }),
-        missing_reservations: stored
-            .is_some_and(|stored| !network::missing_reservations(scope, stored, found_network).is_empty()),
-        orphaned_nodes: orphaned_nodes::names(scope),
-        network: network::state(scope, network_info),
-        // There is no kubeconfig before there are keys.
-        kubeconfig: (pki || initialized) && ctx.cluster_state.has_kubeconfig(&scope.cluster, stored).await?,
-        initialized,
-        initialized_persisted: stored.is_some_and(|stored| stored.allocations.initialized),
-        desired_control_planes: scope.desired_control_planes(),
-        control_planes: control_planes
-            .into_iter()
-            .map(|machine| ControlPlaneMachine {
-                up_to_date: files
-                    .contents
-                    .as_ref()
-                    .is_ok_and(|contents| is_up_to_date(scope, machine, contents)),
-                kubeadm_started: with_keys.contains(&metadata::uid(machine)),
-                ..control_plane_machine(scope, machine)
-            })
-            .collect(),
-        reserved_indices: local_volumes::reserved_indices(
-            &scope.volumes,
-            &names::control_plane_prefix(&name),
-        ),
-        etcd: etcd_recovery::observe(scope, ctx).await?,
-        health_check: scope.cluster.spec.machine_health_check.clone(),
-        machines: health_check::observe(scope, &*ctx.clock),
-        endpoint_known: api_server.is_some(),
-        addons: addons::for_planner(scope, addons),
-        upgrade_updates_addons: ctx
-            .caches
-            .active_upgrade(&scope.cluster)
-            .as_ref()
-            .is_some_and(updates_addons),
+    }
+}
+
+fn observe_upgrades(
+    scope: &ClusterScope,
+    contents: Option<&FileContents>,
+    ctx: &ControllerContext,
+) -> UpgradesObservation {
+    UpgradesObservation {
+        updates_addons: ctx.caches.active_upgrade(&scope.cluster).as_ref().is_some_and(updates_addons),
         preflight_failed: upgrades::has_failed_preflight(&scope.cluster, ctx),
-        upgrading: ctx.caches.active_upgrade(&scope.cluster).is_some(),
-        versions: upgrades::observe(scope, files.contents.as_ref().ok(), ctx),
-        lacks_settings: initialized && scope.allocations().is_some_and(|stored| stored.settings.is_none()),
-        settings: files
-            .contents
-            .as_ref()
-            .ok()
-            .and_then(|contents| settings::observe(scope, contents, ctx.clock.now())),
+        active: ctx.caches.active_upgrade(&scope.cluster).is_some(),
+        versions: upgrades::observe(scope, contents, ctx),
+        settings: contents.and_then(|contents| settings::observe(scope, contents, ctx.clock.now())),
         // The schema allows no negative limit.
-        upgrade_history_limit: usize::try_from(scope.cluster.spec.upgrade_history_limit)
-            .unwrap_or(usize::MAX),
-    })
+        history_limit: usize::try_from(scope.cluster.spec.upgrade_history_limit).unwrap_or(usize::MAX),
+    }
 }
 
 fn is_up_to_date(scope: &ClusterScope, machine: &DevMachine, contents: &FileContents) -> bool {

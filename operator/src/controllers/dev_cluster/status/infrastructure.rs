@@ -63,7 +63,7 @@ pub fn release(scope: &ClusterScope) -> ConditionUpdate {
 pub fn network(observed: &ClusterObservation, decision: &Decision) -> ConditionUpdate {
     use seedbed_planner::cluster::NetworkState;
     let type_ = condition::NETWORK_READY;
-    match (&observed.network, decision) {
+    match (&observed.network.state, decision) {
         (Observed::Known(NetworkState::Active | NetworkState::Outdated), _) => {
             ConditionUpdate::new(type_, true, Reason::NetworkActive, "the network is up")
         }

@@ -113,7 +113,7 @@ pub fn up_to_date(scope: &ClusterScope, observed: &ClusterObservation) -> Condit
         return ConditionUpdate::new(type_, Status::Unknown, problem.reason, problem.message.clone());
     }
     let cluster = metadata::name(&scope.cluster);
-    let outdated = observed.control_planes.iter().filter(|machine| !machine.up_to_date);
+    let outdated = observed.control_plane.machines.iter().filter(|machine| !machine.up_to_date);
     let outdated: Vec<_> = outdated.map(|machine| names::control_plane(&cluster, machine.index)).collect();
     if outdated.is_empty() {
         return match scope
@@ -126,8 +126,11 @@ pub fn up_to_date(scope: &ClusterScope, observed: &ClusterObservation) -> Condit
         };
     }
     // With three nodes, etcd keeps its quorum even if a replacement fails.
-    let first =
-        if observed.control_planes.len() > 1 { "" } else { "set spec.controlPlane.replicas to 3, then " };
+    let first = if observed.control_plane.machines.len() > 1 {
+        ""
+    } else {
+        "set spec.controlPlane.replicas to 3, then "
+    };
     let message = format!(
         "changes to preKubeadmCommands or postKubeadmCommands have not been applied to {}: {first}delete the outdated DevMachines one at a time, and wait until the cluster is Ready after each",
         outdated.join(", ")

@@ -54,7 +54,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     let workers: Vec<&DevMachine> =
         scope.machines.iter().filter(|m| m.spec.role == MachineRole::Worker).collect();
     let desired_workers: i32 = pools.iter().map(|p| p.spec.replicas).sum();
-    let initialized = observed.initialized || observed.is_bootstrapped();
+    let initialized = observed.control_plane.initialized || observed.is_bootstrapped();
     let ready = scope.machines.iter().filter(|m| machine::is_ready(m)).count();
     let version = version_drift(scope, assessment);
     let mut updates = vec![
@@ -74,7 +74,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     updates.extend(host_selected(cluster));
     updates.extend(seedbed_planner::peers::condition(
         &scope.peers,
-        observed.network.known() == Some(&seedbed_planner::cluster::NetworkState::Active),
+        observed.network.state.known() == Some(&seedbed_planner::cluster::NetworkState::Active),
     ));
     updates.extend(scope.missing_approval.iter().map(|how| {
         let message = format!("to commit the upgrade, {how}");
@@ -84,7 +84,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
         explain_unhealthy_machines(&mut updates, why);
     }
     updates.extend(addons::condition(scope, addons, observed.upgrade_before_addons(assessment)));
-    updates.extend(observed.initialized.then(|| up_to_date(scope, observed)));
+    updates.extend(observed.control_plane.initialized.then(|| up_to_date(scope, observed)));
     updates.extend(workloads(scope).filter(|_| initialized));
     updates.extend(issuers.cloned());
     let (summary, hibernation) =
@@ -105,7 +105,12 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     DevClusterStatus {
         hibernation,
         applied_settings: scope.applied_settings().cloned().map(Box::new),
-        upgrade_target: observed.versions.as_ref().map(|found| found.target.clone()).or(old.upgrade_target),
+        upgrade_target: observed
+            .upgrades
+            .versions
+            .as_ref()
+            .map(|found| found.target.clone())
+            .or(old.upgrade_target),
         expires_at: old.expires_at,
         expiry_warned_at: old.expiry_warned_at,
         ready_at: old.ready_at.or_else(|| ready_since.map(|ready| ready.last_transition_time.clone())),
@@ -140,6 +145,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
             })
             .or(last.network),
         kubeconfig_secret: observed
+            .secrets
             .kubeconfig
             .then(|| secrets::kubeconfig_secret(&name))
             .or(last.kubeconfig_secret),
@@ -350,7 +356,10 @@ mod tests {
     use seedbed_crds::{CniType, TimingProfile};
     use seedbed_hypervisor::{Hypervisor, Unavailable};
     use seedbed_planner::Observed;
-    use seedbed_planner::cluster::{AllocationState, NetworkState, SpecError, decide};
+    use seedbed_planner::cluster::{
+        AllocationState, ControlPlaneObservation, NetworkObservation, NetworkState, NodesObservation,
+        SecretsObservation, SnapshotUse, SpecError, UpgradesObservation, decide,
+    };
     use seedbed_planner::control_plane::ControlPlaneMachine;
     use seedbed_planner::upgrade::Version;
     use seedbed_planner::upgrade::version_target::VersionDecision;
@@ -401,49 +410,49 @@ mod tests {
             paused: false,
             spec: Ok(Vec::new()),
             host: Observed::Known(()),
-            allocations: AllocationState::Stored,
-            source_problem: None,
-            missing_from_source: Vec::new(),
-            restore: None,
-            cidr_conflict: false,
-            pki: true,
-            secret_owners: true,
-            network: Observed::Known(NetworkState::Active),
-            stale_reservations: false,
-            missing_reservations: false,
-            orphaned_nodes: Vec::new(),
+            network: NetworkObservation {
+                allocations: AllocationState::Stored,
+                cidr_conflict: false,
+                state: Observed::Known(NetworkState::Active),
+                stale_reservations: false,
+                missing_reservations: false,
+            },
+            snapshots: SnapshotUse { source_problem: None, missing_from_source: Vec::new(), restore: None },
+            secrets: SecretsObservation { pki: true, have_current_owners: true, kubeconfig: true },
             addons: None,
-            reserved_indices: BTreeSet::new(),
-            etcd: None,
-            health_check: None,
-            machines: Vec::new(),
-            versions: None,
-            upgrade_history_limit: 0,
-            upgrade_updates_addons: false,
-            preflight_failed: false,
-            kubeconfig: true,
-            initialized: true,
-            initialized_persisted: true,
-            desired_control_planes: 1,
-            upgrading: false,
-            control_planes: vec![ControlPlaneMachine {
-                index: 0,
-                up_to_date: true,
-                deleting: false,
-                awaits_successor: false,
-                kubeadm_started: true,
-                bootstrapped: true,
-                ready: true,
-                protection: None,
-            }],
+            control_plane: ControlPlaneObservation {
+                reserved_indices: BTreeSet::new(),
+                etcd: None,
+                initialized: true,
+                initialized_persisted: true,
+                replicas: 1,
+                machines: vec![ControlPlaneMachine {
+                    index: 0,
+                    up_to_date: true,
+                    deleting: false,
+                    awaits_successor: false,
+                    kubeadm_started: true,
+                    bootstrapped: true,
+                    ready: true,
+                    protection: None,
+                }],
+                lacks_settings: false,
+            },
+            nodes: NodesObservation { orphaned: Vec::new(), health_check: None, machines: Vec::new() },
+            upgrades: UpgradesObservation {
+                versions: None,
+                history_limit: 0,
+                updates_addons: false,
+                preflight_failed: false,
+                active: false,
+                settings: None,
+            },
             endpoint_known: true,
-            settings: None,
-            lacks_settings: false,
         }
     }
 
     fn reconciled(scope: ClusterScope, observed: &ClusterObservation) -> DevCluster {
-        with_version(scope, observed, observed.initialized.then_some(VersionDecision::UpToDate))
+        with_version(scope, observed, observed.control_plane.initialized.then_some(VersionDecision::UpToDate))
     }
 
     fn with_version(
@@ -503,8 +512,11 @@ mod tests {
     #[test]
     fn kstatus_reads_every_phase() {
         let with = |observed: ClusterObservation| reconciled(scope("True", "AsExpected"), &observed);
-        let new =
-            ClusterObservation { allocations: AllocationState::Missing, initialized: false, ..complete() };
+        let new = ClusterObservation {
+            network: NetworkObservation { allocations: AllocationState::Missing, ..complete().network },
+            control_plane: ControlPlaneObservation { initialized: false, ..complete().control_plane },
+            ..complete()
+        };
         let unusable = AllocationState::Unusable(String::new());
         let error = SpecError { reason: Reason::InvalidPatch, message: String::new() };
         let unreachable = Observed::unknown(String::new());
@@ -533,10 +545,20 @@ mod tests {
             ("invalid", with(ClusterObservation { spec: Err(error), ..complete() }), Kstatus::Failed),
             (
                 "unusable allocations",
-                with(ClusterObservation { allocations: unusable, ..complete() }),
+                with(ClusterObservation {
+                    network: NetworkObservation { allocations: unusable, ..complete().network },
+                    ..complete()
+                }),
                 Kstatus::Failed,
             ),
-            ("without keys", with(ClusterObservation { pki: false, ..complete() }), Kstatus::Failed),
+            (
+                "without keys",
+                with(ClusterObservation {
+                    secrets: SecretsObservation { pki: false, ..complete().secrets },
+                    ..complete()
+                }),
+                Kstatus::Failed,
+            ),
             ("deleting", DevCluster { status: Some(status), ..deleting.cluster }, Kstatus::Terminating),
         ]);
     }

@@ -15,7 +15,7 @@ pub fn drift(
     version: Reason,
 ) -> Option<ConditionUpdate> {
     let type_ = condition::SETTINGS_DRIFT;
-    if let (Err(problem), true) = (&observed.spec, observed.initialized) {
+    if let (Err(problem), true) = (&observed.spec, observed.control_plane.initialized) {
         return Some(ConditionUpdate::new(type_, Status::Unknown, problem.reason, problem.message.clone()));
     }
     let about =
