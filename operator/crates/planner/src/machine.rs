@@ -15,17 +15,20 @@ macro_rules! known {
 }
 
 mod deletion;
+mod observation;
 mod power;
 mod resize;
 pub mod settings;
 
-use std::net::Ipv4Addr;
-
 pub use deletion::{FinalSnapshot, LastControlPlane, MachineDeletion, decide_deletion};
+pub use observation::{
+    BootstrapObservation, CertificatesObservation, JoinObservation, MachineObservation, NodeObservation,
+    PowerObservation, ProvisioningObservation,
+};
 pub use power::{Outage, Restart, Shutdown};
 pub use resize::Resize;
 use seedbed_crds::conditions::Reason;
-use seedbed_crds::{BootstrapPhase, DesiredPowerState, MachineRole, NetworkConnection};
+use seedbed_crds::{BootstrapPhase, MachineRole};
 
 use crate::Observed;
 use crate::decision::{self, RequeueHint, stalled, unknown, wait};
@@ -160,86 +163,6 @@ pub struct Drain {
     pub blocked: Option<String>,
 }
 
-/// The observed state of a machine that is not being deleted.
-#[derive(Debug, Clone)]
-#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
-pub struct MachineObservation {
-    pub role: MachineRole,
-    /// Whether `spec.paused` of the cluster is set.
-    pub paused: bool,
-    /// What the hibernation of its cluster asks of it.
-    pub rest: Option<Rest>,
-    /// Whether the machine must not run, because etcd is rebuilt without it.
-    pub fenced: bool,
-    /// Whether the machine must not run, because a restore is about to replace it.
-    pub replaced: bool,
-    /// Whether the machine's next or current job makes the disks of a snapshot a node, and does not run kubeadm.
-    pub resumes: bool,
-    /// The power state in the machine's spec.
-    pub desired_power: DesiredPowerState,
-    /// The network connection in the machine's spec.
-    pub desired_connection: NetworkConnection,
-    /// The restart that a user requested and that is not complete.
-    pub restart: Option<Restart>,
-    /// The progress of the guest's shutdown.
-    pub shutdown: Shutdown,
-    /// The progress towards other processors or memory; none if the domain has those that it should.
-    pub resize: Option<Resize>,
-    /// Whether the cluster is being deleted.
-    pub cluster_deleting: bool,
-    /// Whether the machine is a worker without an address, and its cluster has no control plane machine.
-    pub control_plane_missing: bool,
-    /// Whether the host has capacity for the machine, if it has no address yet or is to be resized. The error
-    /// contains the numbers.
-    pub capacity: Observed<Result<(), String>>,
-    /// Whether all files of the release are on the host. The error says what is missing.
-    pub release: Observed<Result<(), String>>,
-    pub network: Network,
-    /// The allocated IP address.
-    pub address: Option<Ipv4Addr>,
-    /// Whether the network has a DHCP reservation for the address.
-    pub reserved: Observed<bool>,
-    pub root_volume: Observed<bool>,
-    /// Whether the volumes of all extra disks exist.
-    pub extra_volumes: Observed<bool>,
-    /// Whether the cloud-init volume exists and is complete.
-    pub cidata_volume: Observed<bool>,
-    /// The libvirt domain.
-    pub domain: Observed<Option<Domain>>,
-    /// Whether the QEMU guest agent responds.
-    pub agent: Observed<bool>,
-    /// Whether the machine joins an existing cluster: it is a worker, or another control plane was initialized.
-    pub joins: bool,
-    /// The last attempt to run kubeadm.
-    pub attempt: Option<BootstrapAttempt>,
-    /// The kubeadm job of the current attempt.
-    pub job: Observed<Job>,
-    /// A message for the user if the attempt takes much longer than kubeadm does.
-    pub job_overdue: Option<String>,
-    /// Whether the pause before the next attempt is over.
-    pub retry_due: bool,
-    /// Whether the cluster's keys exist. A control plane needs them to start.
-    pub keys: bool,
-    pub accepts_joins: Observed<bool>,
-    /// When a worker joins.
-    pub join_after: JoinAfter,
-    /// Progress of the control plane that a worker joins.
-    pub control_plane: Observed<ControlPlane>,
-    /// The version of new workers in the pool, if the machine has another one and never became a node.
-    pub replacement_version: Option<String>,
-    /// Whether the control plane was recreated after the machine's join token was created.
-    pub join_token_missing: Observed<bool>,
-    /// Whether the API server has no node of a worker that joined long ago.
-    pub node_missing: bool,
-    /// Whether the machine had a node before.
-    pub had_node: bool,
-    pub node: Observed<Option<Node>>,
-    /// Whether the kubelet waits for the approval of a serving certificate for its own name and address.
-    pub serving_request: bool,
-    /// Whether the node is not Ready, and certificates of its kubelet or its control plane have expired.
-    pub certificates_expired: bool,
-}
-
 crate::effect::effects! {
     /// An effect on a machine. A reconcile executes at most one.
     #[derive(Copy)]
@@ -318,7 +241,8 @@ pub fn decide(observed: &MachineObservation) -> Decision {
         return wait(Reason::Paused, "spec.paused of the DevCluster is true", RequeueHint::Resync);
     }
     let domain = known!(observed.domain, Reason::HostUnreachable);
-    let has_joined = observed.attempt.is_some_and(|attempt| attempt.phase == BootstrapPhase::Succeeded);
+    let has_joined =
+        observed.bootstrap.attempt.is_some_and(|attempt| attempt.phase == BootstrapPhase::Succeeded);
     match domain {
         Some(Domain { foreign_owner: Some(whose), .. }) => stalled(
             Reason::NameConflict,
@@ -326,25 +250,28 @@ pub fn decide(observed: &MachineObservation) -> Decision {
                 "the host has a domain of the same name that does not belong to this machine ({whose}): give the cluster or pool of this machine another name, or delete the domain if nobody needs it"
             ),
         ),
-        _ if observed.replaced => stop_for_restore(&observed.domain, observed.shutdown),
-        Some(domain) if observed.rest == Some(Rest::ShutDown) && domain.power != Power::Off => {
+        _ if observed.power.replaced => stop_for_restore(&observed.domain, observed.power.shutdown),
+        Some(domain) if observed.power.rest == Some(Rest::ShutDown) && domain.power != Power::Off => {
             power::shut_down(observed, domain)
         }
-        _ if observed.rest.is_some() && !is_on(&observed.domain) => wait(
+        _ if observed.power.rest.is_some() && !is_on(&observed.domain) => wait(
             Reason::Hibernated,
             "the machine is off, because its cluster is hibernated",
             RequeueHint::Resync,
         ),
         // With a new disk, the machine would never be its node again.
-        _ if has_joined && !is_on(&observed.domain) && observed.root_volume == Observed::Known(false) => {
+        _ if has_joined
+            && !is_on(&observed.domain)
+            && observed.provisioning.root_volume == Observed::Known(false) =>
+        {
             wait(
                 Reason::MachineLost,
                 "the host no longer has the machine's disk, so the machine has to be replaced",
                 RequeueHint::Later,
             )
         }
-        _ if observed.fenced && is_on(&observed.domain) => Decision::Run(Effect::PowerOff),
-        _ if observed.fenced => wait(
+        _ if observed.power.fenced && is_on(&observed.domain) => Decision::Run(Effect::PowerOff),
+        _ if observed.power.fenced => wait(
             Reason::RecoveringEtcd,
             "the machine is powered off, because spec.controlPlane.recoverFrom of the DevCluster names another machine",
             RequeueHint::Later,
@@ -382,34 +309,34 @@ fn decide_provisioning(observed: &MachineObservation) -> Decision {
         wait(Reason::Provisioning, format!("waiting for the cluster's {what}"), RequeueHint::Soon)
     };
     // Workers must not take the memory that their control plane is about to request.
-    if observed.network == Network::NoCidr || observed.control_plane_missing {
+    if observed.provisioning.network == Network::NoCidr || observed.provisioning.control_plane_missing {
         return waiting("node CIDR and control plane machine");
     }
     // The allocation comes before the network, which is created with all addresses that are allocated by
     // then. An allocated machine also holds its memory and disk space.
-    if observed.address.is_none() {
+    if observed.provisioning.address.is_none() {
         return match known!(observed.capacity, Reason::HostUnreachable) {
             Ok(()) => Decision::Run(Effect::Allocate),
             Err(numbers) => wait(Reason::InsufficientCapacity, numbers.clone(), RequeueHint::Later),
         };
     }
     // The volumes are created while the network is.
-    if !*known!(observed.cidata_volume, Reason::HostUnreachable) {
+    if !*known!(observed.provisioning.cidata_volume, Reason::HostUnreachable) {
         return Decision::Run(Effect::CreateCidata);
     }
-    if let Err(why) = known!(observed.release, Reason::HostUnreachable) {
+    if let Err(why) = known!(observed.provisioning.release, Reason::HostUnreachable) {
         return wait(Reason::ReleaseTransferring, why.clone(), RequeueHint::Soon);
     }
-    if !*known!(observed.root_volume, Reason::HostUnreachable) {
+    if !*known!(observed.provisioning.root_volume, Reason::HostUnreachable) {
         return Decision::Run(Effect::CreateRootVolume);
     }
-    if !*known!(observed.extra_volumes, Reason::HostUnreachable) {
+    if !*known!(observed.provisioning.extra_volumes, Reason::HostUnreachable) {
         return Decision::Run(Effect::CreateExtraVolumes);
     }
-    if observed.network != Network::Up {
+    if observed.provisioning.network != Network::Up {
         return waiting("network");
     }
-    if !*known!(observed.reserved, Reason::HostUnreachable) {
+    if !*known!(observed.provisioning.reserved, Reason::HostUnreachable) {
         return Decision::Run(Effect::ReserveAddress);
     }
     Decision::Run(Effect::DefineDomain)
@@ -417,33 +344,39 @@ fn decide_provisioning(observed: &MachineObservation) -> Decision {
 
 /// Decides the next step from a running guest to a finished kubeadm.
 fn decide_bootstrap(observed: &MachineObservation) -> Decision {
-    match observed.attempt {
+    match observed.bootstrap.attempt {
         None => start_attempt(observed, 1),
         Some(BootstrapAttempt { phase: BootstrapPhase::Started, .. }) => {
-            match known!(observed.job, Reason::WaitingForGuest) {
+            match known!(observed.bootstrap.job, Reason::WaitingForGuest) {
                 Job::NotStarted => Decision::Run(Effect::StartJob),
-                Job::Running if observed.join_token_missing == Observed::Known(true) => {
+                Job::Running if observed.join.token_missing == Observed::Known(true) => {
                     Decision::Run(Effect::RecreateJoinToken)
                 }
-                Job::Running if let Some(message) = &observed.job_overdue => {
+                Job::Running if let Some(message) = &observed.bootstrap.job_overdue => {
                     stalled(Reason::Bootstrapping, message.clone())
                 }
-                Job::Running if observed.resumes => wait(Reason::Bootstrapping, RESUMING, RequeueHint::Soon),
+                Job::Running if observed.bootstrap.resumes => {
+                    wait(Reason::Bootstrapping, RESUMING, RequeueHint::Soon)
+                }
                 Job::Running => wait(Reason::Bootstrapping, "kubeadm is running", RequeueHint::Soon),
                 Job::Succeeded => Decision::Run(Effect::RecordSuccess),
                 Job::Failed | Job::Interrupted => Decision::Run(Effect::RecordFailure),
             }
         }
-        Some(BootstrapAttempt { phase: BootstrapPhase::Failed, number }) if observed.had_node => {
+        Some(BootstrapAttempt { phase: BootstrapPhase::Failed, number }) if observed.node.existed => {
             let joins = (number - 1) / MAX_ATTEMPTS + 1;
             start_attempt(observed, joins * MAX_ATTEMPTS + 1)
         }
         Some(BootstrapAttempt { phase: BootstrapPhase::Failed, number }) if is_last_attempt(number) => {
-            let job = if observed.resumes { "starting from the disks of the snapshot" } else { "kubeadm" };
+            let job = if observed.bootstrap.resumes {
+                "starting from the disks of the snapshot"
+            } else {
+                "kubeadm"
+            };
             stalled(Reason::BootstrapAttemptsExhausted, format!("{job} failed {MAX_ATTEMPTS} times"))
         }
         Some(BootstrapAttempt { phase: BootstrapPhase::Failed, number }) => {
-            if observed.retry_due {
+            if observed.bootstrap.retry_due {
                 start_attempt(observed, number + 1)
             } else {
                 wait(
@@ -464,21 +397,22 @@ fn decide_bootstrap(observed: &MachineObservation) -> Decision {
 }
 
 fn start_attempt(observed: &MachineObservation, attempt: i32) -> Decision {
-    if !*known!(observed.agent, Reason::WaitingForGuest) {
+    if !*known!(observed.bootstrap.agent, Reason::WaitingForGuest) {
         return wait(
             Reason::WaitingForGuest,
             "the guest is booting; its QEMU guest agent does not respond yet",
             RequeueHint::Soon,
         );
     }
-    if (observed.role == MachineRole::ControlPlane || observed.resumes) && !observed.keys {
+    if (observed.role == MachineRole::ControlPlane || observed.bootstrap.resumes) && !observed.bootstrap.keys
+    {
         return wait(
             Reason::WaitingForControlPlane,
             "waiting for the cluster's certificate authorities",
             RequeueHint::Soon,
         );
     }
-    if let Some(version) = &observed.replacement_version {
+    if let Some(version) = &observed.bootstrap.replacement_version {
         return wait(
             Reason::RollingOut,
             format!(
@@ -488,8 +422,8 @@ fn start_attempt(observed: &MachineObservation, attempt: i32) -> Decision {
         );
     }
     // The job of a machine from a snapshot has to stop its kubelet first, and then waits by itself.
-    if observed.joins
-        && !observed.resumes
+    if observed.join.is_needed
+        && !observed.bootstrap.resumes
         && let Some(message) = join_blocked_by(observed)
     {
         return wait(Reason::WaitingForControlPlane, message, RequeueHint::Soon);
@@ -503,12 +437,12 @@ fn start_attempt(observed: &MachineObservation, attempt: i32) -> Decision {
 /// would update the status.
 fn join_blocked_by(observed: &MachineObservation) -> Option<&'static str> {
     const UNREACHABLE: &str = "the API server does not respond yet";
-    match observed.accepts_joins {
+    match observed.join.is_accepted {
         Observed::Known(true) => {}
         Observed::Known(false) => return Some("the control plane does not accept new nodes yet"),
         Observed::Unknown(_) => return Some(UNREACHABLE),
     }
-    match (observed.join_after, &observed.control_plane) {
+    match (observed.join.after, &observed.join.control_plane) {
         (JoinAfter::ApiServer, _)
         | (_, Observed::Known(ControlPlane::Ready))
         | (JoinAfter::Kubeadm, Observed::Known(ControlPlane::NodeNotReady)) => None,
@@ -525,14 +459,14 @@ fn join_blocked_by(observed: &MachineObservation) -> Option<&'static str> {
 /// Decides the next step from a finished kubeadm to a Ready node.
 fn decide_node(observed: &MachineObservation) -> Decision {
     // The API server can be what does not work.
-    if observed.certificates_expired {
+    if observed.certificates.expired {
         return Decision::Run(Effect::RenewCertificates);
     }
-    match known!(observed.node, Reason::ChildClusterUnreachable) {
+    match known!(observed.node.found, Reason::ChildClusterUnreachable) {
         // A kubelet registers its node only when it starts. The node was deleted, or the control plane was
         // recreated, so the machine has to join again.
-        None if observed.node_missing => Decision::Run(Effect::RecordFailure),
-        None if observed.had_node => {
+        None if observed.node.missing => Decision::Run(Effect::RecordFailure),
+        None if observed.node.existed => {
             let next = match observed.role {
                 MachineRole::Worker => "the machine will rejoin within five minutes",
                 MachineRole::ControlPlane => {
@@ -546,8 +480,10 @@ fn decide_node(observed: &MachineObservation) -> Decision {
             wait(Reason::NodeNotRegistered, "waiting for the kubelet to register the node", RequeueHint::Soon)
         }
         Some(node) if !node.settings_applied => Decision::Run(Effect::ApplyNodeSettings),
-        Some(_) if observed.serving_request => Decision::Run(Effect::ApproveServingCertificate),
-        Some(node) if let Some(resize) = &observed.resize => resize::decide_running(observed, resize, node),
+        Some(_) if observed.certificates.serving_request => Decision::Run(Effect::ApproveServingCertificate),
+        Some(node) if let Some(resize) = &observed.power.resize => {
+            resize::decide_running(observed, resize, node)
+        }
         Some(node) if !node.ready => wait(Reason::NodeNotReady, node.message.clone(), RequeueHint::Soon),
         Some(node) if node.cordoned_for_resize => Decision::Run(Effect::UncordonAfterResize),
         Some(Node { pressure: Some(message), .. }) => {

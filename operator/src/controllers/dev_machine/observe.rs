@@ -7,8 +7,10 @@ use seedbed_hypervisor::{DomainInfo, Owner, PowerState};
 use seedbed_planner::etcd::Membership;
 use seedbed_planner::hibernation::Rest;
 use seedbed_planner::machine::{
-    BootstrapAttempt, ControlPlane, Domain, Drain, FinalSnapshot, Job, JoinAfter, LastControlPlane,
-    MachineDeletion, MachineObservation, Network, Node as NodeView, Outage, Power, Restart, Shutdown,
+    BootstrapAttempt, BootstrapObservation, CertificatesObservation, ControlPlane, Domain, Drain,
+    FinalSnapshot, Job, JoinAfter, JoinObservation, LastControlPlane, MachineDeletion, MachineObservation,
+    Network, Node as NodeView, NodeObservation, Outage, Power, PowerObservation, ProvisioningObservation,
+    Restart, Shutdown,
 };
 use seedbed_planner::{Observed, names};
 
@@ -187,55 +189,60 @@ pub async fn observe(
     let mut observed = MachineObservation {
         role: scope.machine.spec.role,
         paused: scope.cluster.spec.paused,
-        rest: scope.rest(),
-        fenced: scope.is_fenced(),
-        replaced: scope.restore.is_some(),
-        resumes: machine::is_resuming(&scope.machine),
-        desired_power: scope.machine.spec.power_state,
-        desired_connection: scope.machine.spec.network,
-        restart: requested_restart(&scope.machine),
-        shutdown: shutdown(&status, now),
-        resize: None,
+        power: PowerObservation {
+            rest: scope.rest(),
+            fenced: scope.is_fenced(),
+            replaced: scope.restore.is_some(),
+            desired: scope.machine.spec.power_state,
+            desired_connection: scope.machine.spec.network,
+            restart: requested_restart(&scope.machine),
+            shutdown: shutdown(&status, now),
+            resize: None,
+        },
+        bootstrap: BootstrapObservation {
+            resumes: machine::is_resuming(&scope.machine),
+            agent: Observed::NOT_READ,
+            attempt,
+            job: Observed::NOT_READ,
+            job_overdue: job_overdue(&status, now),
+            retry_due: retry_due(&status, now),
+            keys: scope.child.is_some(),
+            replacement_version: None,
+        },
         cluster_deleting: scope.cluster.metadata.deletion_timestamp.is_some(),
-        control_plane_missing: false,
+        provisioning: ProvisioningObservation {
+            control_plane_missing: false,
+            release: Observed::NOT_READ,
+            network: if scope.stored.is_some() { Network::Down } else { Network::NoCidr },
+            address: scope.allocation().map(|a| a.ip),
+            reserved: Observed::NOT_READ,
+            root_volume: Observed::NOT_READ,
+            extra_volumes: Observed::NOT_READ,
+            cidata_volume: Observed::NOT_READ,
+        },
         capacity: Observed::NOT_READ,
-        release: Observed::NOT_READ,
-        network: if scope.stored.is_some() { Network::Down } else { Network::NoCidr },
-        address: scope.allocation().map(|a| a.ip),
-        reserved: Observed::NOT_READ,
-        root_volume: Observed::NOT_READ,
-        extra_volumes: Observed::NOT_READ,
-        cidata_volume: Observed::NOT_READ,
         domain: domain(scope, &mut details).await,
-        agent: Observed::NOT_READ,
-        attempt,
-        job: Observed::NOT_READ,
-        job_overdue: job_overdue(&status, now),
-        retry_due: retry_due(&status, now),
-        keys: scope.child.is_some(),
-        joins: scope.joins(),
-        accepts_joins: Observed::NOT_READ,
-        join_after: JoinAfter::of(
-            scope.config.timing == TimingProfile::Relaxed,
-            scope.config.cni == CniType::Bridge,
-        ),
-        control_plane: Observed::NOT_READ,
-        replacement_version: None,
-        join_token_missing: Observed::NOT_READ,
-        node_missing: false,
-        had_node: status.node.is_some(),
-        node: Observed::NOT_READ,
-        serving_request: false,
-        certificates_expired: false,
+        join: JoinObservation {
+            is_needed: scope.joins(),
+            is_accepted: Observed::NOT_READ,
+            after: JoinAfter::of(
+                scope.config.timing == TimingProfile::Relaxed,
+                scope.config.cni == CniType::Bridge,
+            ),
+            control_plane: Observed::NOT_READ,
+            token_missing: Observed::NOT_READ,
+        },
+        node: NodeObservation { missing: false, existed: status.node.is_some(), found: Observed::NOT_READ },
+        certificates: CertificatesObservation { serving_request: false, expired: false },
     };
     let is_off = details.domain.as_ref().is_none_or(|domain| domain.power == PowerState::Off);
-    if observed.replaced || observed.rest.is_some_and(|rest| rest == Rest::ShutDown || is_off) {
+    if observed.power.replaced || observed.power.rest.is_some_and(|rest| rest == Rest::ShutDown || is_off) {
         return (observed, details);
     }
     if let Some(domain) = &details.domain {
-        observed.resize = resize::observe(scope, domain, now, ctx).await;
+        observed.power.resize = resize::observe(scope, domain, now, ctx).await;
     }
-    if observed.resize.is_some() {
+    if observed.power.resize.is_some() {
         observed.capacity = capacity::check(scope, ctx).await;
         details.resizing = !matches!(observed.capacity, Observed::Known(Err(_)));
     }
@@ -249,11 +256,11 @@ pub async fn observe(
         Observed::Known(Some(Domain { power: Power::Off, .. }))
             if machine::is_bootstrapped(&scope.machine) =>
         {
-            observed.root_volume = has_root_volume(scope).await;
+            observed.provisioning.root_volume = has_root_volume(scope).await;
         }
         _ => {}
     }
-    if machine::is_bootstrapped(&scope.machine) && observed.node == Observed::NOT_READ {
+    if machine::is_bootstrapped(&scope.machine) && observed.node.found == Observed::NOT_READ {
         // A node can outlive its domain. The status reports the node as the cluster's API does, whatever the
         // host reports.
         cached_node(scope, &mut details);
@@ -272,23 +279,24 @@ async fn observe_provisioning(
     let is_up = found
         .as_ref()
         .is_ok_and(|n| n.as_ref().is_some_and(|n| n.active && n.belongs_to(&scope.owner.cluster_uid)));
-    if observed.network == Network::Down && is_up {
-        observed.network = Network::Up;
+    if observed.provisioning.network == Network::Down && is_up {
+        observed.provisioning.network = Network::Up;
     }
-    observed.reserved = Observed::from(found)
+    observed.provisioning.reserved = Observed::from(found)
         .map(|n| n.is_some_and(|n| n.reservations.iter().any(|r| Some(&r.mac) == mac.as_ref())));
-    if observed.address.is_none() {
-        observed.control_plane_missing = scope.machine.spec.role == MachineRole::Worker
+    if observed.provisioning.address.is_none() {
+        observed.provisioning.control_plane_missing = scope.machine.spec.role == MachineRole::Worker
             && machine::control_planes(&ctx.caches.machines_of_cluster(&scope.cluster)).is_empty();
         observed.capacity = capacity::check(scope, ctx).await;
     }
     let [_, cidata] = scope.volumes();
-    observed.root_volume = has_root_volume(scope).await;
+    observed.provisioning.root_volume = has_root_volume(scope).await;
     let extra: Vec<_> = scope.extra_disks().into_iter().map(|(_, volume)| volume).collect();
-    observed.extra_volumes = count_volumes(scope, &extra).await.map(|found| found == extra.len());
-    observed.cidata_volume =
+    observed.provisioning.extra_volumes =
+        count_volumes(scope, &extra).await.map(|found| found == extra.len());
+    observed.provisioning.cidata_volume =
         Observed::from(scope.hypervisor.volume(&cidata).await).map(|v| v.is_some_and(|v| v.complete));
-    observed.release = match &scope.release {
+    observed.provisioning.release = match &scope.release {
         _ if !scope.needs_release() => Observed::Known(Ok(())),
         None => Observed::Known(Err(scope.missing_release())),
         Some(release) => releases::check_guest_image(release, &scope.host, scope.hypervisor.as_ref()).await,
@@ -307,35 +315,35 @@ async fn observe_running(
     observed: &mut MachineObservation,
     details: &mut StatusDetails,
 ) {
-    match &observed.attempt {
+    match &observed.bootstrap.attempt {
         Some(BootstrapAttempt { phase: BootstrapPhase::Succeeded, .. }) => {
-            observed.node = current_node(scope, now, details).await;
-            if observed.node == Observed::Known(None) && join::is_overdue(scope, now) {
-                observed.node = live_node(scope, details).await;
-                observed.node_missing = observed.node == Observed::Known(None);
-                details.job_log = observed.node_missing.then(|| NODE_MISSING.to_owned());
+            observed.node.found = current_node(scope, now, details).await;
+            if observed.node.found == Observed::Known(None) && join::is_overdue(scope, now) {
+                observed.node.found = live_node(scope, details).await;
+                observed.node.missing = observed.node.found == Observed::Known(None);
+                details.job_log = observed.node.missing.then(|| NODE_MISSING.to_owned());
             }
-            if !matches!(observed.node, Observed::Known(Some(NodeView { ready: true, .. }))) {
+            if !matches!(observed.node.found, Observed::Known(Some(NodeView { ready: true, .. }))) {
                 details.component_error = diagnosis::component_error(scope, now, ctx).await;
-                observed.certificates_expired =
+                observed.certificates.expired =
                     details.component_error.as_deref() == Some(seedbed_kubeadm::diagnosis::EXPIRED);
             }
-            if matches!(observed.node, Observed::Known(Some(_))) {
+            if matches!(observed.node.found, Observed::Known(Some(_))) {
                 details.serving_request = serving_request(scope).await;
-                observed.serving_request = details.serving_request.is_some();
+                observed.certificates.serving_request = details.serving_request.is_some();
             }
         }
         Some(BootstrapAttempt { phase: BootstrapPhase::Started, number }) => {
-            observed.job = job(scope, *number, details).await;
-            if observed.job == Observed::Known(Job::Running) {
-                observed.join_token_missing = join::is_token_missing(scope, ctx).await;
+            observed.bootstrap.job = job(scope, *number, details).await;
+            if observed.bootstrap.job == Observed::Known(Job::Running) {
+                observed.join.token_missing = join::is_token_missing(scope, ctx).await;
                 details.component_error = diagnosis::component_error(scope, now, ctx).await;
             }
         }
         Some(BootstrapAttempt { phase: BootstrapPhase::Other(_), .. }) => {}
         None | Some(BootstrapAttempt { phase: BootstrapPhase::Failed, .. }) => {
             let connected = details.domain.as_ref().and_then(|d| d.agent_connected);
-            observed.agent = match connected {
+            observed.bootstrap.agent = match connected {
                 Some(false) => Observed::Known(false),
                 _ => match scope.guest.ping().await {
                     Ok(()) => Observed::Known(true),
@@ -343,18 +351,18 @@ async fn observe_running(
                     Err(error) => Observed::unknown(error.to_string()),
                 },
             };
-            if observed.joins && !observed.resumes {
-                if observed.agent == Observed::Known(true) {
-                    let has_failed_attempt = observed.attempt.is_some();
-                    observed.replacement_version =
+            if observed.join.is_needed && !observed.bootstrap.resumes {
+                if observed.bootstrap.agent == Observed::Known(true) {
+                    let has_failed_attempt = observed.bootstrap.attempt.is_some();
+                    observed.bootstrap.replacement_version =
                         replacement_version(scope, has_failed_attempt, ctx, details).await;
                 }
-                observed.accepts_joins = match &scope.child {
+                observed.join.is_accepted = match &scope.child {
                     None => Observed::Known(false),
                     Some(child) => Observed::from(child.accepts_nodes().await),
                 };
-                if observed.join_after != JoinAfter::ApiServer {
-                    observed.control_plane = control_plane(scope, ctx);
+                if observed.join.after != JoinAfter::ApiServer {
+                    observed.join.control_plane = control_plane(scope, ctx);
                 }
             }
         }

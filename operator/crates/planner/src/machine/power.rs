@@ -59,12 +59,14 @@ pub enum Shutdown {
 
 /// Decides the next step for a machine with a domain.
 pub(super) fn decide(observed: &MachineObservation, domain: &Domain) -> Decision {
-    let desired = observed.desired_power;
-    let outage = Outage::new(desired, observed.desired_connection);
-    match (domain.power, observed.restart) {
+    let desired = observed.power.desired;
+    let outage = Outage::new(desired, observed.power.desired_connection);
+    match (domain.power, observed.power.restart) {
         (Power::Off | Power::Crashed, Some(_)) => Decision::Run(Effect::CompleteRestart),
         (Power::Off, None) if let Some(decision) = resize::decide_off(observed) => decision,
-        (Power::Running, None) if observed.resize.is_some() && observed.shutdown != Shutdown::NotStarted => {
+        (Power::Running, None)
+            if observed.power.resize.is_some() && observed.power.shutdown != Shutdown::NotStarted =>
+        {
             shut_down(observed, domain)
         }
         (Power::Running | Power::Paused, Some(Restart::Clean)) => shut_down(observed, domain),
@@ -85,12 +87,12 @@ pub(super) fn decide(observed: &MachineObservation, domain: &Domain) -> Decision
 
 /// Decides the next step for a guest that is running and should not be off.
 fn decide_running(observed: &MachineObservation, domain: &Domain, outage: Option<Outage>) -> Decision {
-    match observed.desired_connection {
+    match observed.power.desired_connection {
         NetworkConnection::Isolated if domain.connected => return Decision::Run(Effect::Disconnect),
         NetworkConnection::Connected if !domain.connected => return Decision::Run(Effect::Connect),
         NetworkConnection::Isolated | NetworkConnection::Connected => {}
     }
-    if observed.desired_power == DesiredPowerState::Suspended {
+    if observed.power.desired == DesiredPowerState::Suspended {
         return Decision::Run(Effect::SuspendDomain);
     }
     if outage.is_some() { rest(outage) } else { decide_bootstrap(observed) }
@@ -103,7 +105,7 @@ fn rest(outage: Option<Outage>) -> Decision {
 
 /// Decides how to switch a guest off. A suspended guest is resumed first, because it cannot shut down.
 pub(super) fn shut_down(observed: &MachineObservation, domain: &Domain) -> Decision {
-    match (observed.shutdown, domain.power) {
+    match (observed.power.shutdown, domain.power) {
         (Shutdown::Overdue, _) | (_, Power::Crashed) => Decision::Run(Effect::PowerOff),
         (_, Power::Paused) => Decision::Run(Effect::ResumeDomain),
         (Shutdown::NotStarted, _) => Decision::Run(Effect::ShutDown),

@@ -20,7 +20,7 @@ pub enum Resize {
 
 /// Decides the next step for a domain that is off. Returns `None` if the domain keeps its size.
 pub(super) fn decide_off(observed: &MachineObservation) -> Option<Decision> {
-    observed.resize.as_ref()?;
+    observed.power.resize.as_ref()?;
     match &observed.capacity {
         Observed::Known(Ok(())) => Some(Decision::Run(Effect::ResizeDomain)),
         Observed::Known(Err(_)) => None,

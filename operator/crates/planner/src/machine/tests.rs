@@ -1,6 +1,10 @@
 mod deletion;
 mod power;
 
+use std::net::Ipv4Addr;
+
+use seedbed_crds::{DesiredPowerState, NetworkConnection};
+
 use super::*;
 use crate::decision::Wait;
 
@@ -10,73 +14,78 @@ fn domain(power: Power) -> Domain {
 
 fn new_machine(role: MachineRole) -> MachineObservation {
     MachineObservation {
-        rest: None,
+        power: PowerObservation {
+            rest: None,
+            replaced: false,
+            desired: DesiredPowerState::Running,
+            desired_connection: NetworkConnection::Connected,
+            restart: None,
+            shutdown: Shutdown::NotStarted,
+            resize: None,
+            fenced: false,
+        },
         role,
         paused: false,
-        replaced: false,
-        resumes: false,
-        desired_power: DesiredPowerState::Running,
-        desired_connection: NetworkConnection::Connected,
-        restart: None,
-        shutdown: Shutdown::NotStarted,
-        resize: None,
+        bootstrap: BootstrapObservation {
+            resumes: false,
+            agent: Observed::Known(false),
+            attempt: None,
+            job: Observed::Known(Job::NotStarted),
+            job_overdue: None,
+            retry_due: true,
+            keys: true,
+            replacement_version: None,
+        },
         cluster_deleting: false,
-        control_plane_missing: false,
+        provisioning: ProvisioningObservation {
+            control_plane_missing: false,
+            release: Observed::Known(Ok(())),
+            network: Network::Up,
+            address: None,
+            reserved: Observed::Known(false),
+            root_volume: Observed::Known(false),
+            extra_volumes: Observed::Known(false),
+            cidata_volume: Observed::Known(false),
+        },
         capacity: Observed::Known(Ok(())),
-        release: Observed::Known(Ok(())),
-        network: Network::Up,
-        address: None,
-        reserved: Observed::Known(false),
-        root_volume: Observed::Known(false),
-        extra_volumes: Observed::Known(false),
-        cidata_volume: Observed::Known(false),
         domain: Observed::Known(None),
-        agent: Observed::Known(false),
-        attempt: None,
-        job: Observed::Known(Job::NotStarted),
-        job_overdue: None,
-        retry_due: true,
-        keys: true,
-        joins: role == MachineRole::Worker,
-        accepts_joins: Observed::Known(false),
-        join_after: JoinAfter::ApiServer,
-        control_plane: Observed::Known(ControlPlane::Starting),
-        replacement_version: None,
-        join_token_missing: Observed::Known(false),
-        node_missing: false,
-        had_node: false,
-        serving_request: false,
-        certificates_expired: false,
-        fenced: false,
-        node: Observed::Known(None),
+        join: JoinObservation {
+            is_needed: role == MachineRole::Worker,
+            is_accepted: Observed::Known(false),
+            after: JoinAfter::ApiServer,
+            control_plane: Observed::Known(ControlPlane::Starting),
+            token_missing: Observed::Known(false),
+        },
+        node: NodeObservation { missing: false, existed: false, found: Observed::Known(None) },
+        certificates: CertificatesObservation { serving_request: false, expired: false },
     }
 }
 
 /// Executes the effect in an environment without failures.
 fn execute(effect: Effect, observed: &mut MachineObservation) {
     match effect {
-        Effect::Allocate => observed.address = Some(Ipv4Addr::new(10, 64, 0, 10)),
-        Effect::ReserveAddress => observed.reserved = Observed::Known(true),
-        Effect::CreateRootVolume => observed.root_volume = Observed::Known(true),
-        Effect::CreateExtraVolumes => observed.extra_volumes = Observed::Known(true),
-        Effect::CreateCidata => observed.cidata_volume = Observed::Known(true),
+        Effect::Allocate => observed.provisioning.address = Some(Ipv4Addr::new(10, 64, 0, 10)),
+        Effect::ReserveAddress => observed.provisioning.reserved = Observed::Known(true),
+        Effect::CreateRootVolume => observed.provisioning.root_volume = Observed::Known(true),
+        Effect::CreateExtraVolumes => observed.provisioning.extra_volumes = Observed::Known(true),
+        Effect::CreateCidata => observed.provisioning.cidata_volume = Observed::Known(true),
         Effect::DefineDomain => {
             observed.domain = Observed::Known(Some(domain(Power::Off)));
         }
         Effect::StartDomain => {
             observed.domain = Observed::Known(Some(domain(Power::Running)));
-            observed.agent = Observed::Known(true);
-            observed.accepts_joins = Observed::Known(true);
+            observed.bootstrap.agent = Observed::Known(true);
+            observed.join.is_accepted = Observed::Known(true);
         }
         Effect::PersistAttempt(number) => {
-            observed.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Started, number });
+            observed.bootstrap.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Started, number });
         }
-        Effect::StartJob => observed.job = Observed::Known(Job::Succeeded),
+        Effect::StartJob => observed.bootstrap.job = Observed::Known(Job::Succeeded),
         Effect::RecordSuccess => {
-            if let Some(a) = &mut observed.attempt {
+            if let Some(a) = &mut observed.bootstrap.attempt {
                 a.phase = BootstrapPhase::Succeeded;
             }
-            observed.node = Observed::Known(Some(Node {
+            observed.node.found = Observed::Known(Some(Node {
                 ready: true,
                 message: String::new(),
                 settings_applied: false,
@@ -86,13 +95,13 @@ fn execute(effect: Effect, observed: &mut MachineObservation) {
             }));
         }
         Effect::RecordFailure => {
-            if let Some(a) = &mut observed.attempt {
+            if let Some(a) = &mut observed.bootstrap.attempt {
                 a.phase = BootstrapPhase::Failed;
             }
-            observed.job = Observed::Known(Job::NotStarted);
+            observed.bootstrap.job = Observed::Known(Job::NotStarted);
         }
         Effect::ApplyNodeSettings => {
-            if let Observed::Known(Some(node)) = &mut observed.node {
+            if let Observed::Known(Some(node)) = &mut observed.node.found {
                 node.settings_applied = true;
             }
         }
@@ -140,14 +149,14 @@ fn nothing_is_created_for_a_cluster_that_is_being_deleted() {
 #[test]
 fn address_and_volumes_do_not_wait_for_network() {
     let mut observed = new_machine(MachineRole::Worker);
-    observed.network = Network::NoCidr;
+    observed.provisioning.network = Network::NoCidr;
     assert_eq!(run(&mut observed), []);
-    observed.network = Network::Down;
+    observed.provisioning.network = Network::Down;
     let volumes = [Effect::CreateCidata, Effect::CreateRootVolume, Effect::CreateExtraVolumes];
     assert_eq!(run(&mut observed), [&[Effect::Allocate][..], &volumes].concat());
     // The network was created with the machine's reservation.
-    observed.network = Network::Up;
-    observed.reserved = Observed::Known(true);
+    observed.provisioning.network = Network::Up;
+    observed.provisioning.reserved = Observed::Known(true);
     assert_eq!(run(&mut observed)[0], Effect::DefineDomain);
 }
 
@@ -172,14 +181,14 @@ fn failed_observation_causes_no_effect() {
 
     let mut observed = new_machine(MachineRole::ControlPlane);
     run(&mut observed);
-    observed.node = Observed::unknown(not_seen());
+    observed.node.found = Observed::unknown(not_seen());
     assert!(matches!(
         decide(&observed),
         Decision::Wait(Wait { reason: Reason::ChildClusterUnreachable, unknown: true, .. })
     ));
 
-    observed.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Started, number: 1 });
-    observed.job = Observed::unknown(not_seen());
+    observed.bootstrap.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Started, number: 1 });
+    observed.bootstrap.job = Observed::unknown(not_seen());
     assert!(matches!(decide(&observed), Decision::Wait(Wait { unknown: true, .. })));
 }
 
@@ -187,7 +196,11 @@ fn failed_observation_causes_no_effect() {
 fn restore_lets_a_guest_finish_its_shutdown() {
     let with = |shutdown| {
         let domain = Observed::Known(Some(domain(Power::Running)));
-        decide(&MachineObservation { replaced: true, domain, shutdown, ..new_machine(MachineRole::Worker) })
+        decide(&MachineObservation {
+            power: PowerObservation { replaced: true, shutdown, ..new_machine(MachineRole::Worker).power },
+            domain,
+            ..new_machine(MachineRole::Worker)
+        })
     };
     assert_eq!(with(Shutdown::NotStarted), Decision::Run(Effect::FlushAndPowerOff));
     assert!(matches!(with(Shutdown::InProgress), Decision::Wait(Wait { reason: Reason::ShuttingDown, .. })));
@@ -222,7 +235,7 @@ fn stopped_machine_is_started_and_not_recreated() {
 fn worker_waits_for_control_plane() {
     let mut observed = new_machine(MachineRole::Worker);
     observed.domain = Observed::Known(Some(domain(Power::Running)));
-    observed.agent = Observed::Known(true);
+    observed.bootstrap.agent = Observed::Known(true);
     assert!(matches!(decide(&observed), Decision::Wait(Wait { reason: Reason::WaitingForControlPlane, .. })));
 }
 
@@ -247,10 +260,10 @@ fn worker_joins_relaxed_cluster_after_control_plane_start() {
     ] {
         let mut observed = new_machine(MachineRole::Worker);
         observed.domain = Observed::Known(Some(domain(Power::Running)));
-        observed.agent = Observed::Known(true);
-        observed.accepts_joins = Observed::Known(true);
-        observed.join_after = join_after;
-        observed.control_plane = control_plane.clone();
+        observed.bootstrap.agent = Observed::Known(true);
+        observed.join.is_accepted = Observed::Known(true);
+        observed.join.after = join_after;
+        observed.join.control_plane = control_plane.clone();
         let case = format!("{join_after:?}, {control_plane:?}");
         match decide(&observed) {
             Decision::Wait(wait) => {
@@ -269,14 +282,14 @@ fn worker_joins_relaxed_cluster_after_control_plane_start() {
 fn worker_with_replaced_version_does_not_join() {
     let mut observed = new_machine(MachineRole::Worker);
     observed.domain = Observed::Known(Some(domain(Power::Running)));
-    observed.agent = Observed::Known(true);
-    observed.accepts_joins = Observed::Known(true);
-    observed.replacement_version = Some("v1.36.3".to_owned());
+    observed.bootstrap.agent = Observed::Known(true);
+    observed.join.is_accepted = Observed::Known(true);
+    observed.bootstrap.replacement_version = Some("v1.36.3".to_owned());
     let Decision::Wait(wait) = decide(&observed) else {
         panic!("it joins");
     };
     assert!(wait.message.contains("the pool have version v1.36.3"), "{wait:?}");
-    observed.replacement_version = None;
+    observed.bootstrap.replacement_version = None;
     assert!(matches!(decide(&observed), Decision::Run(_)));
 }
 
@@ -284,23 +297,23 @@ fn worker_with_replaced_version_does_not_join() {
 fn running_join_gets_new_token_after_control_plane_recreation() {
     let mut observed = new_machine(MachineRole::Worker);
     observed.domain = Observed::Known(Some(domain(Power::Running)));
-    observed.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Started, number: 1 });
-    observed.job = Observed::Known(Job::Running);
+    observed.bootstrap.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Started, number: 1 });
+    observed.bootstrap.job = Observed::Known(Job::Running);
     for (join_token_missing, expected) in [
         (Observed::Known(true), Some(Effect::RecreateJoinToken)),
         (Observed::Known(false), None),
         // An API server that does not respond says nothing about tokens.
         (Observed::unknown("no answer"), None),
     ] {
-        observed.join_token_missing = join_token_missing;
+        observed.join.token_missing = join_token_missing;
         match (decide(&observed), expected) {
             (Decision::Run(effect), Some(expected)) => assert_eq!(effect, expected),
             (Decision::Wait(wait), None) => assert_eq!(wait.reason, Reason::Bootstrapping),
             other => panic!("{other:?}"),
         }
     }
-    observed.join_token_missing = Observed::Known(true);
-    observed.job = Observed::Known(Job::Succeeded);
+    observed.join.token_missing = Observed::Known(true);
+    observed.bootstrap.job = Observed::Known(Job::Succeeded);
     assert_eq!(decide(&observed), Decision::Run(Effect::RecordSuccess));
 }
 
@@ -308,8 +321,8 @@ fn running_join_gets_new_token_after_control_plane_recreation() {
 fn worker_without_node_joins_again() {
     let mut observed = new_machine(MachineRole::Worker);
     observed.domain = Observed::Known(Some(domain(Power::Running)));
-    observed.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Succeeded, number: 1 });
-    observed.had_node = true;
+    observed.bootstrap.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Succeeded, number: 1 });
+    observed.node.existed = true;
     match decide(&observed) {
         Decision::Wait(wait) => {
             assert_eq!(wait.reason, Reason::NodeNotRegistered);
@@ -317,11 +330,11 @@ fn worker_without_node_joins_again() {
         }
         other => panic!("{other:?}"),
     }
-    observed.node_missing = true;
+    observed.node.missing = true;
     assert_eq!(decide(&observed), Decision::Run(Effect::RecordFailure));
     execute(Effect::RecordFailure, &mut observed);
-    observed.agent = Observed::Known(true);
-    observed.accepts_joins = Observed::Known(true);
+    observed.bootstrap.agent = Observed::Known(true);
+    observed.join.is_accepted = Observed::Known(true);
     assert_eq!(decide(&observed), Decision::Run(Effect::PersistAttempt(4)));
 }
 
@@ -329,8 +342,8 @@ fn worker_without_node_joins_again() {
 fn worker_gets_new_attempts_after_its_node_was_deleted() {
     let mut observed = new_machine(MachineRole::Worker);
     observed.domain = Observed::Known(Some(domain(Power::Running)));
-    observed.agent = Observed::Known(true);
-    observed.accepts_joins = Observed::Known(true);
+    observed.bootstrap.agent = Observed::Known(true);
+    observed.join.is_accepted = Observed::Known(true);
     for (had_node, failed, next) in [
         (true, 1, Some(4)),
         (true, 3, Some(4)),
@@ -339,8 +352,8 @@ fn worker_gets_new_attempts_after_its_node_was_deleted() {
         (false, 6, None),
         (true, 6, Some(7)),
     ] {
-        observed.had_node = had_node;
-        observed.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Failed, number: failed });
+        observed.node.existed = had_node;
+        observed.bootstrap.attempt = Some(BootstrapAttempt { phase: BootstrapPhase::Failed, number: failed });
         match (decide(&observed), next) {
             (Decision::Run(effect), Some(next)) => assert_eq!(effect, Effect::PersistAttempt(next)),
             (Decision::Wait(wait), None) => assert!(wait.stalled, "{wait:?}"),
@@ -354,7 +367,7 @@ fn bootstrap_phase_of_later_operator_is_left_alone() {
     let mut observed = new_machine(MachineRole::Worker);
     observed.domain = Observed::Known(Some(domain(Power::Running)));
     let phase = BootstrapPhase::Other(seedbed_crds::UnknownValue::new("Later").unwrap());
-    observed.attempt = Some(BootstrapAttempt { phase, number: 1 });
+    observed.bootstrap.attempt = Some(BootstrapAttempt { phase, number: 1 });
     assert!(matches!(
         decide(&observed),
         Decision::Wait(Wait { reason: Reason::OperatorOutdated, stalled: true, .. })
@@ -376,7 +389,7 @@ fn kubeadm_stalls_after_three_attempts() {
     let mut attempts = Vec::new();
     for _ in 0..40 {
         match decide(&observed) {
-            Decision::Run(Effect::StartJob) => observed.job = Observed::Known(Job::Failed),
+            Decision::Run(Effect::StartJob) => observed.bootstrap.job = Observed::Known(Job::Failed),
             Decision::Run(Effect::PersistAttempt(n)) => {
                 attempts.push(n);
                 execute(Effect::PersistAttempt(n), &mut observed);

@@ -22,7 +22,7 @@ fn settle(observed: &mut MachineObservation) -> Vec<Effect> {
             Effect::ResumeDomain => domain.power = Power::Running,
             Effect::SuspendDomain => domain.power = Power::Paused,
             Effect::ShutDown | Effect::PowerOff => domain.power = Power::Off,
-            Effect::CompleteRestart => observed.restart = None,
+            Effect::CompleteRestart => observed.power.restart = None,
             Effect::Disconnect => domain.connected = false,
             Effect::Connect => domain.connected = true,
             other => panic!("unexpected: {other:?}"),
@@ -41,10 +41,10 @@ fn reason(observed: &MachineObservation) -> Option<Reason> {
 #[test]
 fn halted_machine_stays_off_until_it_is_started() {
     let mut observed = joined_machine();
-    observed.desired_power = DesiredPowerState::Halted;
+    observed.power.desired = DesiredPowerState::Halted;
     assert_eq!(settle(&mut observed), [Effect::ShutDown]);
     assert_eq!(reason(&observed), Some(Reason::Halted));
-    observed.desired_power = DesiredPowerState::Running;
+    observed.power.desired = DesiredPowerState::Running;
     assert_eq!(settle(&mut observed), [Effect::StartDomain]);
     assert_eq!(decide(&observed), Decision::Done);
 }
@@ -52,17 +52,17 @@ fn halted_machine_stays_off_until_it_is_started() {
 #[test]
 fn guest_that_does_not_shut_down_loses_its_power() {
     let mut observed = joined_machine();
-    observed.desired_power = DesiredPowerState::Halted;
-    observed.shutdown = Shutdown::InProgress;
+    observed.power.desired = DesiredPowerState::Halted;
+    observed.power.shutdown = Shutdown::InProgress;
     assert_eq!(reason(&observed), Some(Reason::ShuttingDown));
-    observed.shutdown = Shutdown::Overdue;
+    observed.power.shutdown = Shutdown::Overdue;
     assert_eq!(settle(&mut observed), [Effect::PowerOff]);
 }
 
 #[test]
 fn suspended_machine_is_not_resumed() {
     let mut observed = joined_machine();
-    observed.desired_power = DesiredPowerState::Suspended;
+    observed.power.desired = DesiredPowerState::Suspended;
     assert_eq!(settle(&mut observed), [Effect::SuspendDomain]);
     assert_eq!(reason(&observed), Some(Reason::Suspended));
     observed.domain = Observed::Known(Some(domain(Power::Off)));
@@ -75,19 +75,19 @@ fn suspended_guest_is_resumed_to_run_or_to_shut_down() {
     observed.domain = Observed::Known(Some(domain(Power::Paused)));
     assert_eq!(settle(&mut observed), [Effect::ResumeDomain]);
     observed.domain = Observed::Known(Some(domain(Power::Paused)));
-    observed.desired_power = DesiredPowerState::Halted;
+    observed.power.desired = DesiredPowerState::Halted;
     assert_eq!(settle(&mut observed), [Effect::ResumeDomain, Effect::ShutDown]);
 }
 
 #[test]
 fn isolated_machine_runs_without_network() {
     let mut observed = joined_machine();
-    observed.desired_connection = NetworkConnection::Isolated;
+    observed.power.desired_connection = NetworkConnection::Isolated;
     assert_eq!(settle(&mut observed), [Effect::Disconnect]);
     assert_eq!(reason(&observed), Some(Reason::Isolated));
     observed.domain = Observed::Known(Some(domain(Power::Off)));
     assert_eq!(settle(&mut observed), [Effect::StartDomain, Effect::Disconnect]);
-    observed.desired_connection = NetworkConnection::Connected;
+    observed.power.desired_connection = NetworkConnection::Connected;
     assert_eq!(settle(&mut observed), [Effect::Connect]);
     assert_eq!(decide(&observed), Decision::Done);
 }
@@ -96,7 +96,7 @@ fn isolated_machine_runs_without_network() {
 fn restart_happens_once() {
     for (restart, stop) in [(Restart::Clean, Effect::ShutDown), (Restart::PowerCut, Effect::PowerOff)] {
         let mut observed = joined_machine();
-        observed.restart = Some(restart);
+        observed.power.restart = Some(restart);
         assert_eq!(settle(&mut observed), [stop, Effect::CompleteRestart, Effect::StartDomain]);
         assert_eq!(decide(&observed), Decision::Done);
     }
@@ -106,8 +106,8 @@ fn restart_happens_once() {
 fn restart_of_halted_machine_does_not_start_it() {
     let mut observed = joined_machine();
     observed.domain = Observed::Known(Some(domain(Power::Off)));
-    observed.desired_power = DesiredPowerState::Halted;
-    observed.restart = Some(Restart::Clean);
+    observed.power.desired = DesiredPowerState::Halted;
+    observed.power.restart = Some(Restart::Clean);
     assert_eq!(settle(&mut observed), [Effect::CompleteRestart]);
     assert_eq!(reason(&observed), Some(Reason::Halted));
 }
