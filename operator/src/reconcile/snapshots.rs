@@ -151,7 +151,11 @@ impl Source {
             source: Some(MachineSource { restore_uid: restore.and_then(ResourceExt::uid), ..source }),
             power_state: DesiredPowerState::default(),
             network: NetworkConnection::default(),
-            ..member.spec.clone()
+            role: member.spec.role,
+            version: member.spec.version.clone(),
+            release_ref: member.spec.release_ref.clone(),
+            machine: member.spec.machine.clone(),
+            template_hash: member.spec.template_hash.clone(),
         };
         let mut annotations = member.annotations.clone();
         annotations.insert(names::SETTINGS_ANNOTATION.to_owned(), SETTINGS_OF_SNAPSHOT.to_owned());

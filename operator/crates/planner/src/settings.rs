@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use seedbed_crds::{ClusterSettings, DevClusterSpec, MachineSize, NodeFile};
+use seedbed_crds::{ClusterSettings, ControlPlane, DevClusterSpec, MachineSize, NodeFile};
 use serde_json::json;
 
 use crate::machine_template::{FileContents, file_values};
@@ -14,15 +14,62 @@ pub fn desired(
     contents: &FileContents,
     certificates_issued_at: &Time,
 ) -> ClusterSettings {
+    let DevClusterSpec {
+        feature_gates,
+        api_server,
+        kubeadm,
+        control_plane,
+        // `files_of` returns these.
+        files: _,
+        // An upgrade records its version and its release apart from the settings.
+        version: _,
+        release_ref: _,
+        // No upgrade can apply these to a running control plane.
+        host_ref: _,
+        host_selector: _,
+        source: _,
+        control_plane_endpoint: _,
+        network: _,
+        pre_kubeadm_commands: _,
+        post_kubeadm_commands: _,
+        // Changes of these need no upgrade.
+        ports: _,
+        host_aliases: _,
+        cni: _,
+        containerd: _,
+        addons: _,
+        ssh: _,
+        // These say what the operator does with the cluster.
+        machine_health_check: _,
+        paused: _,
+        power_state: _,
+        hibernation: _,
+        expire_after: _,
+        deletion_policy: _,
+        final_snapshot: _,
+        upgrade: _,
+        upgrade_history_limit: _,
+    } = spec;
+    let ControlPlane {
+        machine,
+        node_taints,
+        // `files_of` returns these.
+        files: _,
+        // Changes of these need no upgrade.
+        node_labels: _,
+        replicas: _,
+        recover_from: _,
+        local_volume_policy: _,
+    } = control_plane;
     let digest = |file: &NodeFile| {
         (file.path.clone(), names::digest(&[&file_values(file, contents).to_string()])[..16].to_owned())
     };
     ClusterSettings {
-        feature_gates: spec.feature_gates.clone(),
-        api_server: spec.api_server.clone(),
-        kubeadm: spec.kubeadm.clone(),
-        node_taints: spec.control_plane.node_taints.clone(),
-        size: MachineSize::from(&spec.control_plane.machine),
+        feature_gates: feature_gates.clone(),
+        api_server: api_server.clone(),
+        kubeadm: kubeadm.clone(),
+        node_taints: node_taints.clone(),
+        size: MachineSize::from(machine),
         files: spec.files_of(None).map(digest).collect(),
         certificates_issued_at: certificates_issued_at.clone(),
     }
@@ -30,14 +77,25 @@ pub fn desired(
 
 /// Puts the settings into a spec, except for the files, whose contents they lack.
 pub fn overwrite(spec: &mut DevClusterSpec, settings: &ClusterSettings) {
-    spec.feature_gates.clone_from(&settings.feature_gates);
-    spec.api_server.clone_from(&settings.api_server);
-    spec.kubeadm.clone_from(&settings.kubeadm);
-    spec.control_plane.node_taints.clone_from(&settings.node_taints);
+    let ClusterSettings {
+        feature_gates,
+        api_server,
+        kubeadm,
+        node_taints,
+        size,
+        // The settings have only digests of the files.
+        files: _,
+        // A spec has no such field.
+        certificates_issued_at: _,
+    } = settings;
+    spec.feature_gates.clone_from(feature_gates);
+    spec.api_server.clone_from(api_server);
+    spec.kubeadm.clone_from(kubeadm);
+    spec.control_plane.node_taints.clone_from(node_taints);
     let machine = &mut spec.control_plane.machine;
     // The size is rounded, and the hashes of machines are not.
-    if MachineSize::from(&*machine) != settings.size {
-        (machine.cpus, machine.memory) = (settings.size.cpus.cast_signed(), settings.size.memory.clone());
+    if MachineSize::from(&*machine) != *size {
+        (machine.cpus, machine.memory) = (size.cpus.cast_signed(), size.memory.clone());
     }
 }
 

@@ -4,13 +4,15 @@
 //! Only a new machine can get any other change. Two annotations of a machine record the first and the last kind. Their hashes
 //! have version 2: they are made of the values alone, so that a change of the API's types does not change them.
 
+mod fields;
 mod v1;
 
 use std::collections::BTreeMap;
 
+use fields::Fields;
 use seedbed_crds::{
-    Containerd, DevCluster, DevClusterSpec, DevMachine, DevMachineSpec, KubeadmDocument, MachineResources,
-    MachineRole, Mount, NodeFile, NodePoolSpec,
+    Containerd, DevCluster, DevClusterSpec, DevMachine, DevMachineSpec, ExtraDisk, HttpProxy, KubeadmPatch,
+    MachineResources, Mount, NodeFile, NodePoolSpec, NodeTaint, RegistryMirror, Ssh, TrustedCa,
 };
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -98,40 +100,56 @@ impl Template<'_> {
 
     /// Returns the hash of the settings that only a new machine can get.
     pub fn hash(&self) -> String {
-        let Self { cluster, pool, contents } = *self;
-        let (role, machine, taints) = if let Some(pool) = pool {
-            (MachineRole::Worker, &pool.machine, Some(&pool.node_taints))
-        } else {
-            let own = &cluster.control_plane;
-            (MachineRole::ControlPlane, &own.machine, own.node_taints.as_ref())
-        };
+        let Fields {
+            machine,
+            cni,
+            feature_gates,
+            taints,
+            files,
+            pre_commands,
+            post_commands,
+            patches,
+            // A machine is only compared with the template of its own role.
+            role: _,
+            // Upgrades change these in place.
+            version: _,
+            release_ref: _,
+            api_server: _,
+            // The ranges of an initialized cluster cannot change, and no machine knows the peers.
+            network: _,
+            // Running machines get these. See `settings_hash`.
+            containerd: _,
+            ssh: _,
+        } = Fields::of(self.cluster, self.pool);
+        // A restart changes the CPUs and the memory.
+        let MachineResources { disk, extra_disks, mounts, cpus: _, memory: _ } = machine;
         let disks: BTreeMap<_, _> =
-            machine.extra_disks.iter().map(|disk| (&disk.name, disk.size.bytes())).collect();
-        let files = cluster.files_of(pool).map(|file| file_values(file, contents));
-        let patches = cluster.kubeadm.iter().chain(pool.and_then(|pool| pool.kubeadm.as_ref()));
+            extra_disks.iter().map(|ExtraDisk { name, size }| (name, size.bytes())).collect();
         let patches =
-            patches.flat_map(|kubeadm| &kubeadm.patches).filter(|patch| applies_to_role(patch.target, role));
-        let commands = |of_cluster: &[String], of_pool: Option<&Vec<String>>| {
-            of_cluster.iter().chain(of_pool.into_iter().flatten()).cloned().collect::<Value>()
-        };
-        let mut values = json!([
-            machine.disk.bytes(),
-            Vec::from_iter(disks),
-            cluster.cni.type_,
-            files.collect::<Value>(),
-            commands(&cluster.pre_kubeadm_commands, pool.map(|pool| &pool.pre_kubeadm_commands)),
-            commands(&cluster.post_kubeadm_commands, pool.map(|pool| &pool.post_kubeadm_commands)),
-            patches.map(|patch| json!([patch.target, patch.type_, patch.patch])).collect::<Value>(),
-            taints.map(|taints| taints
+            patches.into_iter().map(|KubeadmPatch { target, type_, patch }| json!([target, type_, patch]));
+        let taints = taints.map(|taints| {
+            taints
                 .iter()
-                .map(|taint| json!([taint.key, taint.value, taint.effect]))
-                .collect::<Value>()),
+                .map(|NodeTaint { key, value, effect }| json!([key, value, effect]))
+                .collect::<Value>()
+        });
+        let mut values = json!([
+            disk.bytes(),
+            Vec::from_iter(disks),
+            cni,
+            files.into_iter().map(|file| file_values(file, self.contents)).collect::<Value>(),
+            pre_commands,
+            post_commands,
+            patches.collect::<Value>(),
+            taints,
         ]);
         // Later fields count only if they are set, so that existing machines keep their hash.
         if let Some(values) = values.as_array_mut() {
-            values.extend(cluster.feature_gates.iter().map(|gate| json!(gate)));
+            values.extend(feature_gates.iter().map(|gate| json!(gate)));
             values.extend(
-                machine.mounts.iter().map(|mount| json!([mount.host_path, mount.node_path, mount.read_only])),
+                mounts.iter().map(|Mount { host_path, node_path, read_only }| {
+                    json!([host_path, node_path, read_only])
+                }),
             );
         }
         digest(&values)
@@ -140,8 +158,10 @@ impl Template<'_> {
 
 /// Returns what tells a file from another. A Secret of another name can have the same content.
 pub(crate) fn file_values(file: &NodeFile, contents: &FileContents) -> Value {
+    // The digest covers both sources of the content.
+    let NodeFile { path, permissions, content: _, content_from: _ } = file;
     let digest = content(file, contents).map(|bytes| Sha256::digest(bytes).to_vec());
-    json!([file.path, u32::from_str_radix(&file.permissions, 8).ok(), digest])
+    json!([path, u32::from_str_radix(permissions, 8).ok(), digest])
 }
 
 pub fn content<'a>(file: &'a NodeFile, contents: &'a FileContents) -> Option<&'a [u8]> {
@@ -153,11 +173,14 @@ pub fn content<'a>(file: &'a NodeFile, contents: &'a FileContents) -> Option<&'a
 /// Returns the hash of the settings that running machines can get.
 pub fn settings_hash(cluster: &DevClusterSpec) -> String {
     let Containerd { registry_mirrors, trusted_cas, proxy } = cluster.containerd.clone().unwrap_or_default();
+    let Ssh { authorized_keys } = cluster.ssh.clone().unwrap_or_default();
+    let mirrors =
+        registry_mirrors.iter().map(|RegistryMirror { registry, endpoints }| json!([registry, endpoints]));
     digest(&json!([
-        cluster.ssh.clone().unwrap_or_default().authorized_keys,
-        registry_mirrors.iter().map(|mirror| json!([mirror.registry, mirror.endpoints])).collect::<Value>(),
-        trusted_cas.iter().map(|ca| json!([ca.name, ca.pem])).collect::<Value>(),
-        proxy.map(|proxy| json!([proxy.http, proxy.https, proxy.no_proxy])),
+        authorized_keys,
+        mirrors.collect::<Value>(),
+        trusted_cas.iter().map(|TrustedCa { name, pem }| json!([name, pem])).collect::<Value>(),
+        proxy.map(|HttpProxy { http, https, no_proxy }| json!([http, https, no_proxy])),
     ]))
 }
 
@@ -172,17 +195,6 @@ pub fn has_settings(machine: &DevMachine, cluster: &DevCluster) -> bool {
 
 pub fn annotation<'a>(machine: &'a DevMachine, name: &str) -> Option<&'a str> {
     machine.metadata.annotations.as_ref()?.get(name).map(String::as_str)
-}
-
-/// Returns true if a patch of that document affects machines with that role.
-fn applies_to_role(target: KubeadmDocument, role: MachineRole) -> bool {
-    match target {
-        KubeadmDocument::JoinConfiguration => role == MachineRole::Worker,
-        KubeadmDocument::InitConfiguration
-        | KubeadmDocument::ClusterConfiguration
-        | KubeadmDocument::KubeProxyConfiguration => role == MachineRole::ControlPlane,
-        KubeadmDocument::KubeletConfiguration => true,
-    }
 }
 
 pub(crate) fn digest(values: &Value) -> String {

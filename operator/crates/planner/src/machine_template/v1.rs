@@ -5,17 +5,17 @@
 
 use std::collections::BTreeMap;
 
-use seedbed_crds::{DevClusterSpec, DevMachineSpec, MachineResources, MachineRole, NodePoolSpec};
+use seedbed_crds::{DevClusterSpec, DevMachineSpec, ExtraDisk, MachineResources, MachineRole, NodePoolSpec};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-use super::{FileContents, applies_to_role};
+use super::FileContents;
+use super::fields::Fields;
 use crate::names;
 
 /// Returns the hash of the control plane's template. `contents` contains those of all its files.
 pub fn control_plane_hash(cluster: &DevClusterSpec, contents: &FileContents) -> String {
-    let machine = &cluster.control_plane.machine;
-    hash(&Template::new(cluster, MachineRole::ControlPlane, machine, None, contents))
+    hash(&Template::new(cluster, None, contents))
 }
 
 /// Returns true if a control plane machine has the cluster's current settings. Version and release do not count, because upgrades
@@ -27,10 +27,9 @@ pub(super) fn has_current_settings(
 ) -> bool {
     // The machine references its release even if the cluster did not.
     [&machine.release_ref, &None].into_iter().any(|release| {
-        let resources = &cluster.control_plane.machine;
-        let mut template = Template::new(cluster, MachineRole::ControlPlane, resources, None, contents);
+        let mut template = Template::new(cluster, None, contents);
         template.version = &machine.version;
-        template.control_plane = Some((ranges(cluster), &cluster.api_server, release));
+        template.control_plane = Some((ranges(&cluster.network), &cluster.api_server, release));
         hash(&template) == machine.template_hash
     })
 }
@@ -42,7 +41,7 @@ pub fn worker_hash(
     version: &str,
     contents: &FileContents,
 ) -> String {
-    let mut template = Template::new(cluster, MachineRole::Worker, &pool.machine, Some(pool), contents);
+    let mut template = Template::new(cluster, Some(pool), contents);
     template.version = version;
     hash(&template)
 }
@@ -74,7 +73,7 @@ struct Template<'a> {
     pre: Vec<&'a String>,
     post: Vec<&'a String>,
     patches: Vec<&'a seedbed_crds::KubeadmPatch>,
-    taints: Option<Vec<&'a seedbed_crds::NodeTaint>>,
+    taints: Option<&'a Vec<seedbed_crds::NodeTaint>>,
     /// The fields that only affect control planes, and the reference to the release, which existing workers do not
     /// follow.
     control_plane: Option<ControlPlaneFields<'a>>,
@@ -84,59 +83,62 @@ type ControlPlaneFields<'a> =
     (seedbed_crds::Network, &'a Option<seedbed_crds::ApiServer>, &'a Option<seedbed_crds::LocalReference>);
 
 impl<'a> Template<'a> {
-    fn new(
-        cluster: &'a DevClusterSpec,
-        role: MachineRole,
-        machine: &'a MachineResources,
-        pool: Option<&'a NodePoolSpec>,
-        contents: &FileContents,
-    ) -> Self {
-        let of_pool = |f: fn(&NodePoolSpec) -> &Vec<String>| pool.map(f).into_iter().flatten();
-        let patches =
-            cluster.kubeadm.iter().chain(pool.and_then(|p| p.kubeadm.as_ref())).flat_map(|k| &k.patches);
-        let files: Vec<_> = cluster.files_of(pool).collect();
+    fn new(cluster: &'a DevClusterSpec, pool: Option<&'a NodePoolSpec>, contents: &FileContents) -> Self {
+        let Fields {
+            role,
+            version,
+            release_ref,
+            network,
+            cni,
+            feature_gates,
+            api_server,
+            containerd,
+            ssh,
+            machine,
+            taints,
+            files,
+            pre_commands,
+            post_commands,
+            patches,
+        } = Fields::of(cluster, pool);
+        let MachineResources { cpus, memory, disk, extra_disks, mounts } = machine;
         let secrets = files.iter().filter_map(|file| {
             let from = file.content_from.as_ref()?;
             contents.get(&(from.name.clone(), from.key.clone()))
         });
         Self {
             role,
-            version: &cluster.version,
-            cpus: machine.cpus,
-            memory: machine.memory.bytes(),
-            disk: machine.disk.bytes(),
-            extra_disks: machine
-                .extra_disks
+            version,
+            cpus: *cpus,
+            memory: memory.bytes(),
+            disk: disk.bytes(),
+            extra_disks: extra_disks
                 .iter()
-                .map(|disk| (disk.name.as_str(), disk.size.bytes()))
+                .map(|ExtraDisk { name, size }| (name.as_str(), size.bytes()))
                 .collect(),
-            mounts: &machine.mounts,
-            feature_gates: &cluster.feature_gates,
-            // Helm updates the pod network on running nodes.
-            cni: seedbed_crds::Cni { type_: cluster.cni.type_, ..seedbed_crds::Cni::default() },
-            containerd: &cluster.containerd,
-            ssh: &cluster.ssh,
+            mounts,
+            feature_gates,
+            cni: seedbed_crds::Cni { type_: cni, ..seedbed_crds::Cni::default() },
+            containerd,
+            ssh,
             secrets: secrets.map(|content| Sha256::digest(content).to_vec()).collect(),
             files,
-            pre: cluster.pre_kubeadm_commands.iter().chain(of_pool(|p| &p.pre_kubeadm_commands)).collect(),
-            post: cluster.post_kubeadm_commands.iter().chain(of_pool(|p| &p.post_kubeadm_commands)).collect(),
-            patches: patches.filter(|p| applies_to_role(p.target, role)).collect(),
-            taints: match pool {
-                Some(pool) => Some(pool.node_taints.iter().collect()),
-                None => cluster.control_plane.node_taints.as_ref().map(|t| t.iter().collect()),
-            },
+            pre: pre_commands,
+            post: post_commands,
+            patches,
+            taints,
             control_plane: (role == MachineRole::ControlPlane).then_some((
-                ranges(cluster),
-                &cluster.api_server,
-                &cluster.release_ref,
+                ranges(network),
+                api_server,
+                release_ref,
             )),
         }
     }
 }
 
 /// Returns the network without its peers, which no machine knows.
-fn ranges(cluster: &DevClusterSpec) -> seedbed_crds::Network {
-    seedbed_crds::Network { peers: Vec::new(), ..cluster.network.clone() }
+fn ranges(network: &seedbed_crds::Network) -> seedbed_crds::Network {
+    seedbed_crds::Network { peers: Vec::new(), ..network.clone() }
 }
 
 fn hash(template: &Template<'_>) -> String {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use ipnet::Ipv4Net;
 use seedbed_crds::{
-    DevClusterSpec, DevMachineSpec, KubeadmDocument, LocalReference, MachineRole, MachineSize, MachineSource,
-    Mount, NodePoolSpec,
+    Cni, ControlPlane, DevClusterSpec, DevMachineSpec, KubeadmDocument, LocalReference, MachineResources,
+    MachineRole, MachineSize, MachineSource, Mount, Network, NodePoolSpec,
 };
 use serde::{Deserialize, Serialize};
 
@@ -158,30 +158,7 @@ impl Contents {
                 self.host
             ));
         }
-        let own = &self.cluster;
-        let [old, new] = [own, spec].map(|spec| &spec.control_plane.machine);
-        let [old_patches, new_patches] = [own, spec].map(|spec| {
-            let patches = spec.kubeadm.iter().flat_map(|kubeadm| &kubeadm.patches);
-            patches.filter(|patch| {
-                matches!(
-                    patch.target,
-                    KubeadmDocument::InitConfiguration | KubeadmDocument::JoinConfiguration
-                )
-            })
-        });
-        // An upgrade applies all other differences afterwards.
-        let fields = [
-            ("network.podCIDR", own.network.pod_cidr == spec.network.pod_cidr),
-            ("network.serviceCIDR", own.network.service_cidr == spec.network.service_cidr),
-            ("network.dnsDomain", own.network.dns_domain == spec.network.dns_domain),
-            ("cni.type", own.cni.type_ == spec.cni.type_),
-            ("kubeadm", old_patches.eq(new_patches)),
-            (
-                "controlPlane.machine",
-                (old.disk.bytes(), &old.extra_disks) == (new.disk.bytes(), &new.extra_disks),
-            ),
-        ];
-        if let Some((field, _)) = fields.iter().find(|(_, is_same)| !is_same) {
+        if let Some(field) = self.differing_field(spec) {
             return Some(format!(
                 "spec.{field} differs from the value in the snapshot, and cannot be changed for its nodes: use the same value, as kubectl seedbed cluster clone does"
             ));
@@ -190,5 +167,84 @@ impl Contents {
         let (found, expected) =
             (requested.map_or(ipam::NODE_PREFIX_LEN, |cidr| cidr.prefix_len()), self.node_cidr.prefix_len());
         (found != expected).then(|| format!("spec.network.nodeCIDR: the range is a /{found}, but must be a free /{expected}, the same size as in the snapshot"))
+    }
+
+    /// Returns the first field that the snapshot's disks depend on and that has another value in this spec.
+    fn differing_field(&self, spec: &DevClusterSpec) -> Option<&'static str> {
+        let DevClusterSpec {
+            // `mismatch` checks the size of the node CIDR, and no machine knows the peers.
+            network: Network { pod_cidr, service_cidr, dns_domain, node_cidr: _, peers: _ },
+            // Helm updates the values on running nodes.
+            cni: Cni { type_: cni, values: _ },
+            kubeadm,
+            control_plane,
+            // `mismatch` compares the host itself.
+            host_ref: _,
+            host_selector: _,
+            // The job that resumes a machine replaces the endpoint.
+            control_plane_endpoint: _,
+            // An upgrade applies these afterwards.
+            version: _,
+            release_ref: _,
+            feature_gates: _,
+            api_server: _,
+            files: _,
+            // Running machines get these.
+            containerd: _,
+            ssh: _,
+            // These can differ between the machines of any cluster.
+            pre_kubeadm_commands: _,
+            post_kubeadm_commands: _,
+            // These take effect outside of the machines.
+            ports: _,
+            host_aliases: _,
+            addons: _,
+            // These say what the operator does with the cluster.
+            source: _,
+            machine_health_check: _,
+            paused: _,
+            power_state: _,
+            hibernation: _,
+            expire_after: _,
+            deletion_policy: _,
+            final_snapshot: _,
+            upgrade: _,
+            upgrade_history_limit: _,
+        } = &self.cluster;
+        let ControlPlane {
+            // An upgrade changes the size, and the job that resumes a machine applies the mounts.
+            machine: MachineResources { disk, extra_disks, cpus: _, memory: _, mounts: _ },
+            // The operator applies these afterwards.
+            replicas: _,
+            node_labels: _,
+            node_taints: _,
+            files: _,
+            // These say what the operator does with the machines.
+            recover_from: _,
+            local_volume_policy: _,
+        } = control_plane;
+        let machine = &spec.control_plane.machine;
+        // An upgrade applies the patches of the other documents afterwards.
+        let [old_patches, new_patches] = [kubeadm, &spec.kubeadm].map(|kubeadm| {
+            let patches = kubeadm.iter().flat_map(|kubeadm| &kubeadm.patches);
+            patches.filter(|patch| {
+                matches!(
+                    patch.target,
+                    KubeadmDocument::InitConfiguration | KubeadmDocument::JoinConfiguration
+                )
+            })
+        });
+        let fields = [
+            ("network.podCIDR", *pod_cidr == spec.network.pod_cidr),
+            ("network.serviceCIDR", *service_cidr == spec.network.service_cidr),
+            ("network.dnsDomain", *dns_domain == spec.network.dns_domain),
+            ("cni.type", *cni == spec.cni.type_),
+            ("kubeadm", old_patches.eq(new_patches)),
+            (
+                "controlPlane.machine",
+                (disk.bytes(), extra_disks) == (machine.disk.bytes(), &machine.extra_disks),
+            ),
+        ];
+        fields.into_iter().find(|(_, is_same)| !is_same).map(|(field, _)| field)
     }
 }
