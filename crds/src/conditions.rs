@@ -4,7 +4,7 @@
 use std::fmt;
 
 macro_rules! conditions {
-    ($($(#[doc = $doc:literal])+ $name:ident = $type_:literal on [$($kind:literal),+],)+) => {
+    ($($(#[doc = $doc:literal])+ $name:ident = $type_:literal on [$($kind:ident),+],)+) => {
         /// Condition types. Every kind has `Reconciling`, `Stalled` and a summary: `Succeeded` for a
         /// `ClusterUpgrade` and a `ClusterRestore`, and `Ready` for all others. kstatus reads `Ready`, `Reconciling` and `Stalled`.
         pub mod condition {
@@ -23,7 +23,7 @@ macro_rules! conditions {
 
             /// All condition types.
             pub const ALL: &[ConditionType] = &[
-                $(ConditionType { name: $type_, meaning: concat!($($doc,)+).trim_ascii(), kinds: &[$($kind),+] },)+
+                $(ConditionType { name: $type_, meaning: concat!($($doc,)+).trim_ascii(), kinds: &[$(crate::Kind::$kind.as_str()),+] },)+
             ];
         }
     };
@@ -31,65 +31,65 @@ macro_rules! conditions {
 
 conditions! {
     /// Summary: the object is in the desired state.
-    READY = "Ready" on ["DevCluster", "NodePool", "ClusterSnapshot", "DevMachine", "HypervisorHost", "KubernetesRelease"],
+    READY = "Ready" on [DevCluster, NodePool, ClusterSnapshot, DevMachine, HypervisorHost, KubernetesRelease],
     /// Summary: the upgrade or the restore is complete. For a dry run: the upgrade is planned, and the preflight checks
     /// found no errors.
-    SUCCEEDED = "Succeeded" on ["ClusterUpgrade", "ClusterRestore"],
+    SUCCEEDED = "Succeeded" on [ClusterUpgrade, ClusterRestore],
     /// The operator is working on the object, or is waiting for something.
-    RECONCILING = "Reconciling" on ["DevCluster", "NodePool", "ClusterUpgrade", "ClusterSnapshot", "ClusterRestore", "DevMachine", "HypervisorHost", "KubernetesRelease"],
+    RECONCILING = "Reconciling" on [DevCluster, NodePool, ClusterUpgrade, ClusterSnapshot, ClusterRestore, DevMachine, HypervisorHost, KubernetesRelease],
     /// The operator cannot continue until the user changes something.
-    STALLED = "Stalled" on ["DevCluster", "NodePool", "ClusterUpgrade", "ClusterSnapshot", "ClusterRestore", "DevMachine", "HypervisorHost", "KubernetesRelease"],
+    STALLED = "Stalled" on [DevCluster, NodePool, ClusterUpgrade, ClusterSnapshot, ClusterRestore, DevMachine, HypervisorHost, KubernetesRelease],
     /// The upgrade can no longer be rolled back.
-    POINT_OF_NO_RETURN_PASSED = "PointOfNoReturnPassed" on ["ClusterUpgrade"],
+    POINT_OF_NO_RETURN_PASSED = "PointOfNoReturnPassed" on [ClusterUpgrade],
     /// The Kubernetes version of the cluster differs from `spec.version`.
-    VERSION_DRIFT = "VersionDrift" on ["DevCluster"],
+    VERSION_DRIFT = "VersionDrift" on [DevCluster],
     /// The settings of the control plane differ from the spec, or its certificates are due for renewal.
-    SETTINGS_DRIFT = "SettingsDrift" on ["DevCluster"],
+    SETTINGS_DRIFT = "SettingsDrift" on [DevCluster],
     /// False while the cluster's upgrade waits for approval. Otherwise, the cluster does not have this condition.
-    UPGRADE_APPROVED = "UpgradeApproved" on ["DevCluster"],
+    UPGRADE_APPROVED = "UpgradeApproved" on [DevCluster],
     /// The parts of the spec that the schema cannot validate are valid.
-    SPEC_VALID = "SpecValid" on ["DevCluster"],
+    SPEC_VALID = "SpecValid" on [DevCluster],
     /// The operator has chosen a host for a cluster without `spec.hostRef`. The message says why it did not choose each of the other hosts.
-    HOST_SELECTED = "HostSelected" on ["DevCluster"],
+    HOST_SELECTED = "HostSelected" on [DevCluster],
     /// The host is reachable.
-    HOST_REACHABLE = "HostReachable" on ["DevCluster", "HypervisorHost"],
+    HOST_REACHABLE = "HostReachable" on [DevCluster, HypervisorHost],
     /// The operator can connect to the nodes on a remote host.
-    NODES_REACHABLE = "NodesReachable" on ["HypervisorHost"],
+    NODES_REACHABLE = "NodesReachable" on [HypervisorHost],
     /// The storage pool has at least 3 GiB free. With less, writes of machines may soon fail. Below 1 GiB, the operator takes no snapshots.
-    DISK_SPACE_AVAILABLE = "DiskSpaceAvailable" on ["HypervisorHost"],
+    DISK_SPACE_AVAILABLE = "DiskSpaceAvailable" on [HypervisorHost],
     /// The release exists, and all of its files are on the host.
-    RELEASE_AVAILABLE = "ReleaseAvailable" on ["DevCluster", "KubernetesRelease"],
+    RELEASE_AVAILABLE = "ReleaseAvailable" on [DevCluster, KubernetesRelease],
     /// The network of the cluster is active.
-    NETWORK_READY = "NetworkReady" on ["DevCluster"],
+    NETWORK_READY = "NetworkReady" on [DevCluster],
     /// The cluster is connected to all of `spec.network.peers`. A cluster without peers does not have this condition.
-    PEERS_CONNECTED = "PeersConnected" on ["DevCluster"],
+    PEERS_CONNECTED = "PeersConnected" on [DevCluster],
     /// kubeadm initialized the control plane. From then on, the cluster contains data.
-    CONTROL_PLANE_INITIALIZED = "ControlPlaneInitialized" on ["DevCluster"],
+    CONTROL_PLANE_INITIALIZED = "ControlPlaneInitialized" on [DevCluster],
     /// The API server responds, and the control plane's nodes are Ready.
-    CONTROL_PLANE_READY = "ControlPlaneReady" on ["DevCluster"],
+    CONTROL_PLANE_READY = "ControlPlaneReady" on [DevCluster],
     /// All workers are Ready.
-    WORKERS_READY = "WorkersReady" on ["DevCluster"],
+    WORKERS_READY = "WorkersReady" on [DevCluster],
     /// Cluster DNS is available.
-    DNS_READY = "DNSReady" on ["DevCluster"],
+    DNS_READY = "DNSReady" on [DevCluster],
     /// `NetworkPolicy` objects are enforced.
-    NETWORK_POLICY_ENFORCED = "NetworkPolicyEnforced" on ["DevCluster"],
+    NETWORK_POLICY_ENFORCED = "NetworkPolicyEnforced" on [DevCluster],
     /// Every machine has its own kernel, as in production.
-    KERNEL_ISOLATED = "KernelIsolated" on ["DevCluster"],
+    KERNEL_ISOLATED = "KernelIsolated" on [DevCluster],
     /// All add-ons are installed, and their pods are Ready.
-    ADDONS_READY = "AddonsReady" on ["DevCluster"],
+    ADDONS_READY = "AddonsReady" on [DevCluster],
     /// The cluster has the controllers and add-ons that its objects need. `False` if, for example, an Ingress has no ingress controller.
-    WORKLOADS_SUPPORTED = "WorkloadsSupported" on ["DevCluster"],
+    WORKLOADS_SUPPORTED = "WorkloadsSupported" on [DevCluster],
     /// The API server can verify the tokens of all issuers in `spec.apiServer.oidc`. Only a cluster with such issuers has the
     /// condition, and `Ready` does not depend on it.
-    OIDC_READY = "OIDCReady" on ["DevCluster"],
+    OIDC_READY = "OIDCReady" on [DevCluster],
     /// The machine exists, is running and is connected to its network.
-    INFRASTRUCTURE_READY = "InfrastructureReady" on ["DevMachine"],
+    INFRASTRUCTURE_READY = "InfrastructureReady" on [DevMachine],
     /// kubeadm succeeded on the machine.
-    BOOTSTRAPPED = "Bootstrapped" on ["DevMachine"],
+    BOOTSTRAPPED = "Bootstrapped" on [DevMachine],
     /// The node of the machine is Ready.
-    NODE_READY = "NodeReady" on ["DevMachine"],
+    NODE_READY = "NodeReady" on [DevMachine],
     /// All machines of the pool, or all control plane machines of the cluster, have the settings of the current spec.
-    UP_TO_DATE = "UpToDate" on ["DevCluster", "NodePool"],
+    UP_TO_DATE = "UpToDate" on [DevCluster, NodePool],
 }
 
 macro_rules! reasons {

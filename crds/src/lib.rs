@@ -23,6 +23,7 @@ mod dev_machine;
 mod health_check;
 mod hibernation;
 mod hypervisor_host;
+mod kind;
 mod kubernetes_release;
 mod label_selector;
 mod labels;
@@ -81,7 +82,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSON, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
 pub use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::CustomResourceExt;
+pub use kind::Kind;
 pub use kubernetes_release::{
     Architecture, Artifact, ContainerImage, GuestImage, KubernetesRelease, KubernetesReleaseSpec,
     KubernetesReleaseStatus, ReleaseComponents, ReleaseHostStatus,
@@ -113,19 +114,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
 
 /// Returns all definitions for the documentation: the known values of status fields are still an `enum`, and patterns no rules.
 pub fn documented_crds() -> Vec<CustomResourceDefinition> {
-    [
-        DevCluster::crd(),
-        NodePool::crd(),
-        ClusterUpgrade::crd(),
-        ClusterSnapshot::crd(),
-        ClusterRestore::crd(),
-        DevMachine::crd(),
-        HypervisorHost::crd(),
-        KubernetesRelease::crd(),
-    ]
-    .into_iter()
-    .map(complete_schema)
-    .collect()
+    Kind::ALL.into_iter().map(Kind::derived_crd).map(complete_schema).collect()
 }
 
 /// Lists whose entries have a key, with its fields. Server-side apply merges the lists by these keys, and the
