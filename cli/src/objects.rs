@@ -4,10 +4,7 @@ use std::fmt::Debug;
 
 use k8s_openapi::NamespaceResourceScope;
 use kube::{Resource, ResourceExt as _};
-use seedbed_crds::{
-    ClusterRestore, ClusterSnapshot, ClusterUpgrade, Condition, DevCluster, DevMachine, KubernetesRelease,
-    NodePool,
-};
+use seedbed_crds::Condition;
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::error::Error;
@@ -126,31 +123,32 @@ pub(crate) trait HasState {
     fn state(&self) -> State;
 }
 
+macro_rules! component_error {
+    (DevMachine, $status:ident) => {
+        $status.and_then(|status| status.component_error.clone())
+    };
+    ($other:ident, $status:ident) => {
+        None
+    };
+}
+
 macro_rules! has_state {
-    ($($kind:ty $(: $error:ident)?),+) => {$(
-        impl HasState for $kind {
+    ($($kind:ident),+) => {$(
+        impl HasState for seedbed_crds::$kind {
             fn state(&self) -> State {
                 let status = self.status.as_ref();
                 State {
                     key: Key::of(self),
                     is_current: status.is_some_and(|status| status.observed_generation == self.metadata.generation),
                     conditions: status.map(|status| status.conditions.clone()).unwrap_or_default(),
-                    component_error: None$(.or(status.and_then(|status| status.$error.clone())))?,
+                    component_error: component_error!($kind, status),
                 }
             }
         }
     )+};
 }
 
-has_state!(
-    ClusterRestore,
-    ClusterSnapshot,
-    ClusterUpgrade,
-    DevCluster,
-    DevMachine: component_error,
-    KubernetesRelease,
-    NodePool
-);
+seedbed_crds::with_kinds!(has_state);
 
 pub(crate) fn to_yaml(object: &serde_json::Value) -> Result<String, Error> {
     serde_saphyr::to_string(object).map_err(|error| Error::api("write YAML", &error))
@@ -173,6 +171,8 @@ pub(crate) fn state_with(kind: &str, type_: &str, status: &str, reason: &str, me
 
 #[cfg(test)]
 mod tests {
+    use seedbed_crds::DevCluster;
+
     use super::*;
 
     #[test]

@@ -13,7 +13,7 @@ use k8s_openapi::{
 };
 use kube::{Api, Client, ResourceExt as _, api::ListParams};
 use seedbed_crds::{
-    ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine, HypervisorHost,
+    ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine, HypervisorHost, Kind,
     KubernetesRelease, NodePool,
 };
 use serde_json::{Value, json};
@@ -96,7 +96,8 @@ pub(super) async fn support_bundle(
     Ok(())
 }
 
-async fn objects_of_seed(seed: &SeedCluster) -> [(&'static str, Result<Value, Error>); 9] {
+/// Returns the objects of each kind, and their events.
+async fn objects_of_seed(seed: &SeedCluster) -> [(&'static str, Result<Value, Error>); Kind::ALL.len() + 1] {
     let (client, all) = (&seed.client, ListParams::default());
     let hosts =
         Api::<HypervisorHost>::all(client.clone()).list(&all).await.map_err(seed.failed("list the hosts"));

@@ -13,7 +13,7 @@ use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Client, Resource, ResourceExt};
 use seedbed_crds::{
     ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine, DevMachineSpec, HypervisorHost,
-    KubernetesRelease, LocalReference, NodePool,
+    Kind, KubernetesRelease, LocalReference, NodePool,
 };
 use watch::SharedWatch;
 
@@ -146,18 +146,19 @@ impl ObjectCaches {
     /// [`Self::wait_for_sync`]. Only this function waits for the stores, because a store wakes only one of
     /// its waiting tasks.
     pub async fn run_sync(&self, health: &Health) {
+        let stores: [_; Kind::ALL.len()] = [
+            (Kind::DevCluster, self.clusters.wait_until_ready().await.is_ok()),
+            (Kind::NodePool, self.pools.wait_until_ready().await.is_ok()),
+            (Kind::DevMachine, self.machines.wait_until_ready().await.is_ok()),
+            (Kind::HypervisorHost, self.hosts.wait_until_ready().await.is_ok()),
+            (Kind::KubernetesRelease, self.releases.wait_until_ready().await.is_ok()),
+            (Kind::ClusterUpgrade, self.upgrades.wait_until_ready().await.is_ok()),
+            (Kind::ClusterSnapshot, self.snapshots.wait_until_ready().await.is_ok()),
+            (Kind::ClusterRestore, self.restores.wait_until_ready().await.is_ok()),
+        ];
         let mut all = true;
-        for (kind, ready) in [
-            ("devcluster", self.clusters.wait_until_ready().await.is_ok()),
-            ("nodepool", self.pools.wait_until_ready().await.is_ok()),
-            ("devmachine", self.machines.wait_until_ready().await.is_ok()),
-            ("hypervisorhost", self.hosts.wait_until_ready().await.is_ok()),
-            ("kubernetesrelease", self.releases.wait_until_ready().await.is_ok()),
-            ("clusterupgrade", self.upgrades.wait_until_ready().await.is_ok()),
-            ("clustersnapshot", self.snapshots.wait_until_ready().await.is_ok()),
-            ("clusterrestore", self.restores.wait_until_ready().await.is_ok()),
-        ] {
-            health.set_synced(kind, ready);
+        for (kind, ready) in stores {
+            health.set_synced(kind.singular(), ready);
             all &= ready;
         }
         self.synced.send_replace(all);

@@ -15,23 +15,12 @@ use std::future::Future;
 use std::sync::Arc;
 
 use futures::FutureExt;
+use seedbed_crds::Kind;
 
 use crate::cache::{ObjectCaches, SharedWatches};
 use crate::metrics::targets::Targets;
 use crate::monitoring::Relay;
 use crate::reconcile::{ControllerContext, Services};
-
-/// Names of the controllers of all kinds, in metrics and in `/readyz`.
-const NAMES: [&str; 8] = [
-    "devcluster",
-    "nodepool",
-    "devmachine",
-    "hypervisorhost",
-    "kubernetesrelease",
-    "clusterupgrade",
-    "clustersnapshot",
-    "clusterrestore",
-];
 
 /// Runs all controllers until `shutdown` is ready and all running reconciles are finished.
 pub async fn run(services: Services, shutdown: impl Future<Output = ()> + Send + 'static) {
@@ -45,25 +34,36 @@ pub async fn run(services: Services, shutdown: impl Future<Output = ()> + Send +
     );
     let targets: Arc<dyn Targets> = Arc::new(Relay::new(ctx.clone()));
     ctx.metrics.register_targets(&targets);
-    for name in NAMES {
-        ctx.health.set_synced(name, false);
+    for kind in Kind::ALL {
+        ctx.health.set_synced(kind.singular(), false);
     }
     let shutdown = shutdown.shared();
+    let [clusters, pools, upgrades, snapshots, restores, machines, hosts, releases] =
+        Kind::ALL.map(|kind| Box::pin(run_controller_of(kind, &ctx, &watches, shutdown.clone())));
+    let argocd = argocd_registration::run(&ctx, &watches, shutdown);
     let controllers = async {
-        futures::join!(
-            dev_cluster::run(&ctx, &watches, shutdown.clone()),
-            node_pool::run(&ctx, &watches, shutdown.clone()),
-            dev_machine::run(&ctx, &watches, shutdown.clone()),
-            hypervisor_host::run(&ctx, &watches, shutdown.clone()),
-            kubernetes_release::run(&ctx, &watches, shutdown.clone()),
-            argocd_registration::run(&ctx, &watches, shutdown.clone()),
-            cluster_snapshot::run(&ctx, &watches, shutdown.clone()),
-            cluster_restore::run(&ctx, &watches, shutdown.clone()),
-            cluster_upgrade::run(&ctx, &watches, shutdown),
-        )
+        futures::join!(clusters, pools, machines, hosts, releases, argocd, snapshots, restores, upgrades)
     };
     let caches = async { futures::join!(run_watches, ctx.caches.run_sync(&ctx.health)) };
     // The watches never end by themselves. They are dropped after the controllers have stopped.
     futures::pin_mut!(controllers, caches);
     futures::future::select(controllers, caches).await;
+}
+
+async fn run_controller_of(
+    kind: Kind,
+    ctx: &Arc<ControllerContext>,
+    watches: &SharedWatches,
+    shutdown: impl Future<Output = ()> + Send + Sync + 'static,
+) {
+    match kind {
+        Kind::DevCluster => dev_cluster::run(ctx, watches, shutdown).await,
+        Kind::NodePool => node_pool::run(ctx, watches, shutdown).await,
+        Kind::ClusterUpgrade => cluster_upgrade::run(ctx, watches, shutdown).await,
+        Kind::ClusterSnapshot => cluster_snapshot::run(ctx, watches, shutdown).await,
+        Kind::ClusterRestore => cluster_restore::run(ctx, watches, shutdown).await,
+        Kind::DevMachine => dev_machine::run(ctx, watches, shutdown).await,
+        Kind::HypervisorHost => hypervisor_host::run(ctx, watches, shutdown).await,
+        Kind::KubernetesRelease => kubernetes_release::run(ctx, watches, shutdown).await,
+    }
 }

@@ -1,9 +1,6 @@
 //! Conditions of all kinds.
 
-use seedbed_crds::{
-    ClusterRestore, ClusterSnapshot, ClusterUpgrade, Condition, DevCluster, DevMachine, HypervisorHost,
-    KubernetesRelease, NodePool,
-};
+use seedbed_crds::Condition;
 
 /// An object whose status has conditions.
 pub trait HasConditions {
@@ -16,8 +13,8 @@ pub trait HasConditions {
 }
 
 macro_rules! has_conditions {
-    ($($kind:ty),+) => {
-        $(impl HasConditions for $kind {
+    ($($kind:ident),+) => {
+        $(impl HasConditions for seedbed_crds::$kind {
             fn conditions(&self) -> &[Condition] {
                 self.status.as_ref().map(|s| s.conditions.as_slice()).unwrap_or_default()
             }
@@ -25,16 +22,7 @@ macro_rules! has_conditions {
     };
 }
 
-has_conditions!(
-    ClusterRestore,
-    ClusterSnapshot,
-    ClusterUpgrade,
-    DevCluster,
-    NodePool,
-    DevMachine,
-    HypervisorHost,
-    KubernetesRelease
-);
+seedbed_crds::with_kinds!(has_conditions);
 
 pub fn find<'a>(conditions: &'a [Condition], type_: &str) -> Option<&'a Condition> {
     conditions.iter().find(|c| c.type_ == type_)

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use parking_lot::Mutex;
+use seedbed_crds::{GROUP, VERSION};
 use seedbed_hypervisor::in_memory::{GuestRuntime as _, InMemoryHypervisor};
 use seedbed_hypervisor::{EventKind, HostEvent, HostInfo, Hypervisor, Inventory};
 use seedbed_operator::runtime::{Clock, VirtualClock};
@@ -390,7 +391,7 @@ impl Environment {
 
     pub fn describe_conditions(&self) -> String {
         let mut text = String::new();
-        for kind in KINDS.map(|(kind, ..)| kind) {
+        for kind in seedbed_crds::Kind::ALL.map(seedbed_crds::Kind::as_str) {
             for object in self.list(kind) {
                 let _ = writeln!(text, "{kind} {}", object["metadata"]["name"]);
                 for condition in object["status"]["conditions"].as_array().into_iter().flatten() {
@@ -469,17 +470,6 @@ impl Timers for VirtualTimers {
     }
 }
 
-const KINDS: [(&str, &str, bool); 8] = [
-    ("HypervisorHost", "hypervisorhosts", false),
-    ("KubernetesRelease", "kubernetesreleases", false),
-    ("ClusterSnapshot", "clustersnapshots", true),
-    ("ClusterRestore", "clusterrestores", true),
-    ("DevCluster", "devclusters", true),
-    ("NodePool", "nodepools", true),
-    ("DevMachine", "devmachines", true),
-    ("ClusterUpgrade", "clusterupgrades", true),
-];
-
 fn collect_garbage(api: &ApiServer, now: Timestamp) {
     api.with(|store| store.finish_namespaces(now));
     while api.with(|store| store.collect_garbage(now)) {}
@@ -487,8 +477,8 @@ fn collect_garbage(api: &ApiServer, now: Timestamp) {
 
 fn kinds() -> Kinds {
     let mut kinds = Kinds::builtin();
-    for (kind, plural, namespaced) in KINDS {
-        kinds.add(Kinds::custom("seedbed.dev", "v1alpha1", kind, plural, namespaced));
+    for kind in seedbed_crds::Kind::ALL {
+        kinds.add(Kinds::custom(GROUP, VERSION, kind.as_str(), kind.plural(), kind.is_namespaced()));
     }
     kinds
 }

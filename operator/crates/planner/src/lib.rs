@@ -64,7 +64,15 @@ fn names<E: Effect>() -> Vec<(&'static str, &'static str)> {
 mod tests {
     use std::collections::BTreeSet;
 
+    use seedbed_crds::Kind;
+
     use super::*;
+
+    #[test]
+    fn effects_of_every_kind_are_listed() {
+        let listed: BTreeSet<_> = all_effects().into_iter().map(|(kind, _)| kind).collect();
+        assert_eq!(listed, BTreeSet::from(Kind::ALL.map(Kind::as_str)));
+    }
 
     #[test]
     fn effect_names_are_unique() {

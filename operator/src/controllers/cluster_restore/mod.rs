@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use kube::runtime::controller::Action;
 use kube::{Api, ResourceExt};
-use seedbed_crds::ClusterRestore;
+use seedbed_crds::{ClusterRestore, Kind};
 use seedbed_planner::snapshot::restore::{Decision, decide};
 
 use crate::cache::SharedWatches;
@@ -29,7 +29,7 @@ pub async fn run(
     shutdown: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
     let (controller, shared) = (watches::controller(ctx, watches), ctx.clone());
-    run_controller(controller, "clusterrestore", ctx.clone(), shutdown, move |restore| {
+    run_controller(controller, Kind::ClusterRestore.singular(), ctx.clone(), shutdown, move |restore| {
         let ctx = shared.clone();
         async move { Box::pin(reconcile(&restore, &ctx)).await }
     })

@@ -14,8 +14,8 @@ use std::time::Duration;
 use kube::Api;
 use kube::runtime::controller::Action;
 use scope::Scope;
-use seedbed_crds::ClusterSnapshot;
 use seedbed_crds::conditions::Reason;
+use seedbed_crds::{ClusterSnapshot, Kind};
 use seedbed_planner::expiry::{Effect as ExpiryEffect, Step};
 use seedbed_planner::snapshot::take::{self, Decision, Effect};
 
@@ -36,7 +36,7 @@ pub async fn run(
     let shared = ctx.clone();
     run_controller(
         watches.snapshots.controller(),
-        "clustersnapshot",
+        Kind::ClusterSnapshot.singular(),
         ctx.clone(),
         shutdown,
         move |snapshot| {

@@ -33,7 +33,7 @@ use preflight::PreflightOutcome;
 use record::UpgradeRecord;
 use recovery::RecoveredState;
 use seedbed_crds::conditions::Reason;
-use seedbed_crds::{ClusterUpgrade, RequestCounts};
+use seedbed_crds::{ClusterUpgrade, Kind, RequestCounts};
 use seedbed_planner::Observed;
 use seedbed_planner::conditions::{ReadySummary, update_conditions};
 use seedbed_planner::upgrade::preflight::GuestInfo;
@@ -82,7 +82,7 @@ pub async fn run(
         request_counts: TtlCache::with_ttl(REQUEST_COUNT_TTL),
         probe_results: TtlCache::with_ttl(PROBE_TTL),
     });
-    run_controller(controller, "clusterupgrade", ctx.clone(), shutdown, move |upgrade| {
+    run_controller(controller, Kind::ClusterUpgrade.singular(), ctx.clone(), shutdown, move |upgrade| {
         let reconciler = reconciler.clone();
         async move { Box::pin(reconcile(&upgrade, &reconciler)).await }
     })

@@ -29,7 +29,7 @@ use std::time::Duration;
 use kube::Api;
 use kube::runtime::controller::Action;
 use scope::ClusterScope;
-use seedbed_crds::{DeletionPolicy, DevCluster};
+use seedbed_crds::{DeletionPolicy, DevCluster, Kind};
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::{self, Assessment, Decision};
 use seedbed_planner::conditions::Status;
@@ -65,7 +65,7 @@ pub async fn run(
 ) {
     let controller = watches::controller(ctx, watches);
     let shared = ctx.clone();
-    run_controller(controller, "devcluster", ctx.clone(), shutdown, move |cluster| {
+    run_controller(controller, Kind::DevCluster.singular(), ctx.clone(), shutdown, move |cluster| {
         let ctx = shared.clone();
         async move { Box::pin(reconcile(&cluster, &ctx)).await }
     })

@@ -22,7 +22,7 @@ use std::time::Duration;
 use kube::Api;
 use kube::runtime::controller::Action;
 use scope::MachineScope;
-use seedbed_crds::{DevCluster, DevMachine, MachineRole, NodePool};
+use seedbed_crds::{DevCluster, DevMachine, Kind, MachineRole, NodePool};
 use seedbed_planner::decision::Decision;
 use seedbed_planner::{machine, node_pool};
 
@@ -50,7 +50,7 @@ pub async fn run(
 ) {
     let controller = watches::controller(ctx, watches);
     let shared = ctx.clone();
-    run_controller(controller, "devmachine", ctx.clone(), shutdown, move |machine| {
+    run_controller(controller, Kind::DevMachine.singular(), ctx.clone(), shutdown, move |machine| {
         let ctx = shared.clone();
         async move { Box::pin(reconcile(&machine, &ctx)).await }
     })

@@ -17,7 +17,7 @@ use futures::StreamExt;
 use inventory_tracker::InventoryTracker;
 use kube::runtime::controller::Action;
 use kube::{Api, ResourceExt};
-use seedbed_crds::{HypervisorHost, OrphanPolicy};
+use seedbed_crds::{HypervisorHost, Kind, OrphanPolicy};
 
 use crate::cache::SharedWatches;
 use crate::error::ReconcileError;
@@ -42,10 +42,11 @@ pub async fn run(
     let controller = watches::controller(ctx, watches);
     let reconciler = Arc::new(Reconciler { ctx: ctx.clone(), inventories: InventoryTracker::default() });
     let on_deletion = reconciler.clone();
-    let controller = run_controller(controller, "hypervisorhost", ctx.clone(), shutdown, move |host| {
-        let reconciler = reconciler.clone();
-        async move { reconciler.reconcile(&host).await }
-    });
+    let controller =
+        run_controller(controller, Kind::HypervisorHost.singular(), ctx.clone(), shutdown, move |host| {
+            let reconciler = reconciler.clone();
+            async move { reconciler.reconcile(&host).await }
+        });
     // The controller's queue drops objects that no longer exist.
     let deletions = watches.hosts.deletions().for_each(|host| {
         on_deletion.evict(&host.name_any());

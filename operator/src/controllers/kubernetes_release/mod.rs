@@ -10,7 +10,7 @@ use std::time::Duration;
 use execute::{HostState, ensure_files};
 use kube::runtime::controller::Action;
 use kube::{Api, ResourceExt};
-use seedbed_crds::KubernetesRelease;
+use seedbed_crds::{Kind, KubernetesRelease};
 
 use crate::cache::SharedWatches;
 use crate::error::ReconcileError;
@@ -31,7 +31,7 @@ pub async fn run(
     shutdown: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
     let (controller, shared) = (watches::controller(ctx, watches), ctx.clone());
-    run_controller(controller, "kubernetesrelease", ctx.clone(), shutdown, move |release| {
+    run_controller(controller, Kind::KubernetesRelease.singular(), ctx.clone(), shutdown, move |release| {
         let ctx = shared.clone();
         async move { reconcile(&release, &ctx).await }
     })

@@ -16,8 +16,8 @@ use std::time::Duration;
 use kube::Api;
 use kube::runtime::controller::Action;
 use scope::PoolScope;
-use seedbed_crds::NodePool;
 use seedbed_crds::conditions::Reason;
+use seedbed_crds::{Kind, NodePool};
 use seedbed_planner::Observed;
 use seedbed_planner::conditions::ReadySummary;
 use seedbed_planner::machine_template::FileContents;
@@ -53,7 +53,7 @@ pub async fn run(
         ctx: ctx.clone(),
         unconfirmed_deletions: TtlCache::with_ttl(MAX_REQUEST_LIFETIME),
     });
-    run_controller(controller, "nodepool", ctx.clone(), shutdown, move |pool| {
+    run_controller(controller, Kind::NodePool.singular(), ctx.clone(), shutdown, move |pool| {
         let reconciler = reconciler.clone();
         async move { Box::pin(reconciler.reconcile(&pool)).await }
     })

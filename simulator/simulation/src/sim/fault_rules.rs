@@ -21,8 +21,8 @@ pub(crate) const WATCHED_KINDS: [&str; 9] = [
     "deployments",
 ];
 
-/// Kinds that the operator needs permissions for, by their plural names.
-const PERMITTED_KINDS: [&str; 12] = [
+/// Kinds that the operator needs permissions for, by their plural names: its own, and four of Kubernetes.
+const PERMITTED_KINDS: [&str; seedbed_crds::Kind::ALL.len() + 4] = [
     "clustersnapshots",
     "clusterrestores",
     "devclusters",
