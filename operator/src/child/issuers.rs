@@ -21,24 +21,45 @@ const LOG_SECONDS: i64 = 60;
 const MAX_LOG_BYTES: i64 = 1 << 20;
 const MAX_CAUSE_LENGTH: usize = 200;
 
+/// Why an API server cannot fetch the signing keys of an issuer, with the cause in its own words.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum IssuerProblem {
+    /// The API server rejects the issuer's certificate.
+    #[error("{0}")]
+    Certificate(String),
+    #[error("{0}")]
+    Other(String),
+}
+
+impl IssuerProblem {
+    pub fn new(cause: String) -> Self {
+        if cause.contains("x509") { Self::Certificate(cause) } else { Self::Other(cause) }
+    }
+}
+
 /// Returns why the API server cannot verify the issuer's tokens; none if it can.
-pub(super) async fn problem(client: &Client, issuer: &OidcIssuer) -> Result<Option<String>, kube::Error> {
+pub(super) async fn problem(
+    client: &Client,
+    issuer: &OidcIssuer,
+) -> Result<Option<IssuerProblem>, kube::Error> {
     let review = json!({"metadata": {}, "spec": {"token": unsigned_token(issuer)}});
     let review: TokenReview = serde_json::from_value(review).map_err(kube::Error::SerdeError)?;
     let (api, params) = (Api::<TokenReview>::all(client.clone()), PostParams::default());
     let Ok(answer) = tokio::time::timeout(TIMEOUT, api.create(&params, &review)).await else {
-        return Ok(Some(format!("timed out after {} s", TIMEOUT.as_secs())));
+        return Ok(Some(IssuerProblem::Other(format!("timed out after {} s", TIMEOUT.as_secs()))));
     };
     let error = answer?.status.and_then(|status| status.error).unwrap_or_default();
     if let Some((_, cause)) = error.split_once("fetching keys ") {
-        return Ok(Some(shortened(cause.trim_end_matches(']'))));
+        return Ok(Some(IssuerProblem::new(shortened(cause.trim_end_matches(']')))));
     }
     if !error.contains("not initialized") {
         return Ok(None);
     }
     // The cause only adds to a message, which stays true without it.
     let log = api_server_log(client).await.unwrap_or_default();
-    Ok(Some(logged_cause(&log, &issuer.issuer_url).unwrap_or_else(|| "it has not responded yet".to_owned())))
+    let cause =
+        logged_cause(&log, &issuer.issuer_url).unwrap_or_else(|| "it has not responded yet".to_owned());
+    Ok(Some(IssuerProblem::new(cause)))
 }
 
 fn unsigned_token(issuer: &OidcIssuer) -> String {
@@ -104,7 +125,8 @@ mod tests {
                     json!({"metadata": {}, "spec": {}, "status": {"error": error}, "items": []}),
                 ))
             });
-            assert_eq!(problem(&client, &issuer).await.unwrap().as_deref(), expected);
+            let found = problem(&client, &issuer).await.unwrap().map(|found| found.to_string());
+            assert_eq!(found.as_deref(), expected);
         }
     }
 

@@ -26,10 +26,10 @@ use x509_parser::pem::Pem;
 use crate::child::watch::WatchState;
 use crate::child::{
     ApiServerVersion, ArgoCdToken, CachedState, CheckJobStatus, ChildCluster, ChildClusterError,
-    ClusterCredentials, ClusterKey, EvictionResult, ExistingAddonJob, IngressCertificate, JobRef, JobRequest,
-    NodeSettings, PodRef, ServingRequest, addons, api_server_version, argocd_account, checks,
-    ingress_certificate, inspection, issuers, jobs, node_requests, pod_problems, pod_readiness, pod_states,
-    pods, serving_certificates, token, workloads,
+    ClusterCredentials, ClusterKey, EvictionResult, ExistingAddonJob, IngressCertificate, IssuerProblem,
+    JobRef, JobRequest, NodeSettings, PodProblem, PodRef, ServingRequest, addons, api_server_version,
+    argocd_account, checks, ingress_certificate, inspection, issuers, jobs, node_requests, pod_problems,
+    pod_readiness, pod_states, pods, serving_certificates, token, workloads,
 };
 use crate::kube_ext::client::{self, Connection};
 
@@ -163,7 +163,7 @@ impl ChildCluster for KubeChildCluster {
         &self,
         namespace: &str,
         selector: &str,
-    ) -> Result<Option<String>, ChildClusterError> {
+    ) -> Result<Option<PodProblem>, ChildClusterError> {
         pod_problems::find(&self.connection.client(), namespace, selector)
             .await
             .map_err(self.error("list pods"))
@@ -246,7 +246,7 @@ impl ChildCluster for KubeChildCluster {
         ingress_certificate::write(&self.connection.client(), &self.key, certificate, ca_pem).await
     }
 
-    async fn issuer_problem(&self, issuer: &OidcIssuer) -> Result<Option<String>, ChildClusterError> {
+    async fn issuer_problem(&self, issuer: &OidcIssuer) -> Result<Option<IssuerProblem>, ChildClusterError> {
         issuers::problem(&self.connection.client(), issuer).await.map_err(self.error("create a TokenReview"))
     }
 

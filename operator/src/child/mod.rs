@@ -56,9 +56,11 @@ pub use crate::child::credentials::{ClusterCredentials, ClusterKey};
 pub use crate::child::error::ChildClusterError;
 pub use crate::child::etcd::{EtcdClient, PORT as ETCD_PORT};
 pub use crate::child::ingress_certificate::IngressCertificate;
+pub use crate::child::issuers::IssuerProblem;
 pub use crate::child::jobs::{JobRef, JobRequest};
 pub use crate::child::kube_child_cluster::connect;
 pub use crate::child::node_requests::{CORDONED_BY_ANNOTATION, NODE_LABELS_ANNOTATION, NodeSettings};
+pub use crate::child::pod_problems::PodProblem;
 pub use crate::child::pods::{EvictionResult, PodRef};
 pub use crate::child::scrape::{KUBELET_PORT, ScrapeRequest, scrape};
 pub use crate::child::serving_certificates::ServingRequest;
@@ -147,8 +149,11 @@ pub trait ChildCluster: Send + Sync + 'static {
     async fn approve(&self, request: &ServingRequest) -> Result<(), ChildClusterError>;
 
     /// Describes one of the pods with these labels that is not Ready, if Kubernetes says why.
-    async fn pod_problem(&self, namespace: &str, selector: &str)
-    -> Result<Option<String>, ChildClusterError>;
+    async fn pod_problem(
+        &self,
+        namespace: &str,
+        selector: &str,
+    ) -> Result<Option<PodProblem>, ChildClusterError>;
 
     /// Returns true if a pod on the node still counts as Ready with a container from before the machine was `started`.
     async fn has_stale_pods(&self, node: &str, started: Timestamp) -> Result<bool, ChildClusterError>;
@@ -212,7 +217,7 @@ pub trait ChildCluster: Send + Sync + 'static {
     ) -> Result<(), ChildClusterError>;
 
     /// Returns why the API server cannot verify the tokens of one of its OIDC issuers; none if it can.
-    async fn issuer_problem(&self, issuer: &OidcIssuer) -> Result<Option<String>, ChildClusterError>;
+    async fn issuer_problem(&self, issuer: &OidcIssuer) -> Result<Option<IssuerProblem>, ChildClusterError>;
 
     /// Lists the bound volumes that are on the disks of nodes.
     async fn local_volumes(&self) -> Result<LocalVolumes, ChildClusterError>;

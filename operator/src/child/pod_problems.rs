@@ -10,12 +10,20 @@ use crate::kube_ext::list::{PAGE_SIZE, for_each};
 /// The maximum length of a problem, in characters.
 const MAX_LENGTH: usize = 400;
 
+/// Why a pod is not Ready.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("pod {pod}: {cause}")]
+pub struct PodProblem {
+    pub pod: String,
+    pub cause: String,
+}
+
 /// Describes the first of the selected pods that is not Ready.
 pub(super) async fn find(
     client: &Client,
     namespace: &str,
     selector: &str,
-) -> Result<Option<String>, kube::Error> {
+) -> Result<Option<PodProblem>, kube::Error> {
     let mut found: Option<Pod> = None;
     for_each(
         &Api::<Pod>::namespaced(client.clone(), namespace),
@@ -32,7 +40,7 @@ pub(super) async fn find(
         Some(problem) => Some(problem),
         None => last_warning(client, &pod).await?,
     };
-    Ok(problem.map(|problem| format!("pod {}: {problem}", pod.name_any())))
+    Ok(problem.map(|cause| PodProblem { pod: pod.name_any(), cause }))
 }
 
 pub(super) fn is_ready(pod: &Pod) -> bool {

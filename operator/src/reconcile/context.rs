@@ -22,6 +22,7 @@ use crate::metrics::Metrics;
 use crate::reconcile::backoff::Backoff;
 use crate::reconcile::status_writer::StatusWriter;
 use crate::reconcile::write_tracker::WriteTracker;
+use crate::resources::component_error::ComponentError;
 use crate::runtime::broadcaster::Broadcaster;
 use crate::runtime::ttl_cache::TtlCache;
 use crate::runtime::uptime::Uptime;
@@ -93,7 +94,7 @@ pub struct ControllerContext {
     /// others subscribe.
     pub host_changes: Broadcaster<Owner>,
     /// When each machine's guest was last asked for errors of its components, and its answer.
-    pub component_errors: TtlCache<(Duration, Option<String>)>,
+    pub component_errors: TtlCache<(Duration, Option<ComponentError>)>,
     /// When the API server of each cluster was last asked about its OIDC issuers, and the result.
     pub issuer_checks: TtlCache<(Duration, ConditionUpdate)>,
     /// When each cluster without a host was first seen, and the host that was chosen for it, which the cache may not show yet.

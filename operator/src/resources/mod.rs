@@ -2,6 +2,7 @@
 
 pub mod changes;
 pub mod cluster;
+pub mod component_error;
 pub mod conditions;
 pub mod deletion;
 pub mod machine;

@@ -71,7 +71,7 @@ pub async fn observe(
     for found in jobs.known().into_iter().flatten().filter(|found| found.state != ChildJobState::Complete) {
         // The problem only adds to a message, which stays true without it.
         let problem = scope.child.pod_problem(&found.job.namespace, &found.job.pod_selector()).await;
-        problems.extend(problem.ok().flatten().map(|problem| (found.check.clone(), problem)));
+        problems.extend(problem.ok().flatten().map(|problem| (found.check.clone(), problem.to_string())));
     }
     let jobs = &jobs;
     let run = |check: UpgradeCheck| async move {

@@ -8,6 +8,7 @@ use seedbed_planner::conditions::{ConditionUpdate, Status};
 use seedbed_planner::message;
 
 use super::scope::ClusterScope;
+use crate::child::IssuerProblem;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 
@@ -37,16 +38,15 @@ pub async fn observe(scope: &ClusterScope, ctx: &ControllerContext) -> Option<Co
     Some(found)
 }
 
-fn report<'a>(issuers: impl Iterator<Item = (&'a str, Option<String>)>) -> ConditionUpdate {
+fn report<'a>(issuers: impl Iterator<Item = (&'a str, Option<IssuerProblem>)>) -> ConditionUpdate {
     let groups = message::by_cause(issuers.filter_map(|(url, problem)| Some((url, problem?))));
     if groups.is_empty() {
         return ConditionUpdate::new(condition::OIDC_READY, true, Reason::AsExpected, "");
     }
     let sentences = groups.iter().map(|(urls, cause)| {
-        let remedy = if cause.contains("x509") {
-            "set its certificateAuthority in spec.apiServer.oidc"
-        } else {
-            "start the issuer, or correct its issuerURL in spec.apiServer.oidc"
+        let remedy = match cause {
+            IssuerProblem::Certificate(_) => "set its certificateAuthority in spec.apiServer.oidc",
+            IssuerProblem::Other(_) => "start the issuer, or correct its issuerURL in spec.apiServer.oidc",
         };
         format!("the API server cannot fetch the signing keys of {}: {cause}; {remedy}", message::list(urls))
     });
@@ -66,7 +66,11 @@ mod tests {
     fn unavailable_issuer_is_named_with_its_remedy() {
         assert_eq!(report([("https://a", None)].into_iter()).status, Status::True);
         let found = report(
-            [("https://a", None), ("https://b", Some("x509: unknown authority".to_owned()))].into_iter(),
+            [
+                ("https://a", None),
+                ("https://b", Some(IssuerProblem::new("x509: unknown authority".to_owned()))),
+            ]
+            .into_iter(),
         );
         assert_eq!((found.status, found.reason), (Status::False, Reason::IssuerUnavailable));
         assert!(

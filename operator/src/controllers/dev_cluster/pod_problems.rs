@@ -6,7 +6,7 @@ use seedbed_crds::DevCluster;
 use seedbed_planner::{Observed, pod_network};
 use seedbed_workloads::{ReleaseWorkload, unready};
 
-use crate::child::{CachedState, ChildCluster};
+use crate::child::{CachedState, ChildCluster, PodProblem};
 
 /// The key of CoreDNS in [`PodProblems`].
 pub const COREDNS: &str = "Deployment kube-system/coredns";
@@ -18,7 +18,7 @@ const MAX_WORKLOADS: usize = 4;
 
 /// The workloads that lack Ready pods, with the problem of one pod if it has named one.
 #[derive(Debug, Default)]
-pub struct PodProblems(BTreeMap<String, Option<String>>);
+pub struct PodProblems(BTreeMap<String, Option<PodProblem>>);
 
 impl PodProblems {
     /// Reads the pods of CoreDNS and of the add-ons, if some are not Ready.
@@ -44,7 +44,7 @@ impl PodProblems {
 
     /// Returns the problem of the workload without the name of its pod.
     pub fn cause(&self, object: &str) -> Option<&str> {
-        Some(self.0.get(object)?.as_ref()?.split_once(": ")?.1)
+        Some(&self.0.get(object)?.as_ref()?.cause)
     }
 
     /// Adds the problem of the workload to a message.

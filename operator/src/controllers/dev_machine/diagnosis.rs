@@ -11,6 +11,7 @@ use seedbed_kubeadm::diagnosis;
 use super::scope::MachineScope;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
+use crate::resources::component_error::ComponentError;
 use crate::resources::conditions::HasConditions;
 use crate::resources::machine;
 
@@ -25,7 +26,7 @@ pub async fn component_error(
     scope: &MachineScope,
     now: Timestamp,
     ctx: &ControllerContext,
-) -> Option<String> {
+) -> Option<ComponentError> {
     if now.duration_since(waiting_since(scope)?) < PATIENCE {
         return None;
     }
@@ -45,7 +46,7 @@ pub async fn component_error(
     };
     // The error only adds to a message, which stays true without it.
     let output = scope.guest.exec(&command).await.map(|output| output.stdout).unwrap_or_default();
-    let error = String::from_utf8_lossy(&output).lines().next().map(|line| line.chars().take(600).collect());
+    let error = ComponentError::parse(&String::from_utf8_lossy(&output));
     ctx.component_errors.insert(&uid, (ctx.clock.elapsed(), error.clone()), ctx.clock.elapsed());
     error
 }

@@ -21,6 +21,7 @@ use crate::hosts::guest_jobs::{JobProgress, job_progress};
 use crate::hosts::releases;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
+use crate::resources::component_error::ComponentError;
 use crate::resources::deletion::blocked_by_finalizers;
 use crate::resources::{cluster, machine, worker_version};
 
@@ -59,7 +60,7 @@ pub struct StatusDetails {
     /// The progress of a drain.
     pub drain: Option<Drain>,
     /// The last error of the kubelet or of a static pod that keeps ending.
-    pub component_error: Option<String>,
+    pub component_error: Option<ComponentError>,
     /// The kubelet's request that the operator can approve.
     pub serving_request: Option<ServingRequest>,
 }
@@ -326,7 +327,7 @@ async fn observe_running(
             if !matches!(observed.node.found, Observed::Known(Some(NodeView { ready: true, .. }))) {
                 details.component_error = diagnosis::component_error(scope, now, ctx).await;
                 observed.certificates.expired =
-                    details.component_error.as_deref() == Some(seedbed_kubeadm::diagnosis::EXPIRED);
+                    details.component_error == Some(ComponentError::CertificatesExpired);
             }
             if matches!(observed.node.found, Observed::Known(Some(_))) {
                 details.serving_request = serving_request(scope).await;

@@ -86,7 +86,7 @@ pub fn build(
         size: details.domain.as_ref().map(resize::size_of).or(old.size.filter(|_| !details.host_responded)),
         settings: old.settings,
         images: old.images,
-        component_error: details.component_error.clone(),
+        component_error: details.component_error.as_ref().map(ToString::to_string),
         addresses: addresses(scope),
         mac_address: scope.allocation().map(|a| a.mac.clone()).or(old.mac_address.filter(|_| !is_deleting)),
         domain_name: Some(scope.domain_name()),
