@@ -16,7 +16,7 @@ const SAMPLE: &str = "config/samples/devcluster.yaml";
 const DOWNLOADED_CHARTS: &str = "images/charts.txt";
 const OWN_CHARTS_AND_VALUES: &str = "images/addon-image/charts";
 const INSTALL_SCRIPT: &str = "images/addon-image/addon";
-const BUILD_SCRIPT: &str = "images/addon-build";
+const BUILD_SCRIPT: &str = "images/from-source/addon-build";
 
 fn path(relative: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(relative)

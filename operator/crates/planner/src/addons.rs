@@ -4,6 +4,7 @@
 //! says what is installed, even after a snapshot was restored.
 
 use ipnet::Ipv4Net;
+use seedbed_crds::BuiltInAddon;
 use seedbed_crds::DevClusterSpec;
 use serde_json::{Value, json};
 
@@ -16,7 +17,7 @@ use crate::upgrade::execution::ChildJobState;
 pub const REMOVAL: &str = "removal";
 
 /// The add-ons that get addresses of the node CIDR, as every pod network does.
-const WITH_ADDRESSES: [&str; 2] = ["metallb", "traefik"];
+const WITH_ADDRESSES: [&str; 2] = [BuiltInAddon::MetalLb.name(), BuiltInAddon::Traefik.name()];
 
 /// An add-on as the spec describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! The conditions about what runs in a cluster.
 
+use seedbed_crds::BuiltInAddon;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_planner::conditions::{ConditionUpdate, Status};
 use seedbed_planner::{Observed, pod_network};
@@ -11,7 +12,7 @@ use crate::render::ClusterConfig;
 use crate::resources::conditions::HasConditions;
 
 /// The add-on that enforces policies for pod networks that ignore them.
-const POLICY_ADDON: &str = "kube-network-policies";
+const POLICY_ADDON: &str = BuiltInAddon::NetworkPolicies.name();
 
 const NAMED_WORKLOADS: usize = 3;
 
