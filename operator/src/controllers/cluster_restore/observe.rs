@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{ClusterRestore, DevCluster, DevMachine, RestoreStage};
+use seedbed_crds::{ClusterRestore, DevCluster, DevMachine, MissingPool, RestoreStage};
 use seedbed_planner::decision::Wait;
 use seedbed_planner::snapshot::restore::{Lock, NewMachine, OldMachine, OwnSnapshot, RestoreObservation};
 use seedbed_planner::{Observed, hibernation};
@@ -199,10 +199,9 @@ fn obstacle(source: &Source, cluster: &DevCluster, keys_fit: bool, scope: &Scope
         return Some(Wait::stalled(Reason::SnapshotUnusable, message));
     }
     let mut pools = source.contents.machines.iter().filter_map(|member| member.pool());
-    pools.find(|name| scope.pool_for(name, &source.contents).is_none()).map(|name| {
-        let message = format!("the snapshot has workers of NodePool {name}, which the cluster does not have: create it, as kubectl seedbed snapshot restore does");
-        Wait::stalled(Reason::SnapshotUnusable, message)
-    })
+    pools
+        .find(|name| scope.pool_for(name, &source.contents).is_none())
+        .map(|name| Wait::stalled(Reason::SnapshotUnusable, MissingPool(name).to_string()))
 }
 
 fn new_machine(machine: &DevMachine, ctx: &ControllerContext) -> NewMachine {
