@@ -8,6 +8,7 @@ use std::{
     process::Command,
 };
 
+use seedbed_crds::Version;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -80,12 +81,9 @@ fn version_of(apiserver: &Path) -> Result<String> {
 }
 
 fn newest(current: Option<Programs>, requested: Programs) -> Programs {
-    current.filter(|current| numbers(&current.version) > numbers(&requested.version)).unwrap_or(requested)
-}
-
-/// Returns the numbers of a version, such as 1, 35 and 4.
-fn numbers(version: &str) -> Vec<u32> {
-    version.trim_start_matches('v').split(['.', '-']).map_while(|part| part.parse().ok()).collect()
+    current
+        .filter(|current| Version::parse(&current.version) > Version::parse(&requested.version))
+        .unwrap_or(requested)
 }
 
 #[cfg(test)]
