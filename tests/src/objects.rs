@@ -3,6 +3,7 @@
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;
 use kube::{Api, Client};
+use seedbed_crds::{GROUP, Kind};
 use serde_json::{Value, json};
 
 use crate::{eventually, eventually_within};
@@ -27,15 +28,10 @@ pub struct Objects {
 
 /// Returns the group, version and plural of a kind, and true if the kind is namespaced.
 fn resource_of(kind: &str) -> (&'static str, &'static str, &'static str, bool) {
+    if let Some(own) = Kind::ALL.into_iter().find(|own| own.as_str() == kind) {
+        return (GROUP, "v1alpha1", own.plural(), own.is_namespaced());
+    }
     match kind {
-        "DevCluster" => ("seedbed.dev", "v1alpha1", "devclusters", true),
-        "NodePool" => ("seedbed.dev", "v1alpha1", "nodepools", true),
-        "ClusterSnapshot" => ("seedbed.dev", "v1alpha1", "clustersnapshots", true),
-        "ClusterRestore" => ("seedbed.dev", "v1alpha1", "clusterrestores", true),
-        "ClusterUpgrade" => ("seedbed.dev", "v1alpha1", "clusterupgrades", true),
-        "DevMachine" => ("seedbed.dev", "v1alpha1", "devmachines", true),
-        "HypervisorHost" => ("seedbed.dev", "v1alpha1", "hypervisorhosts", false),
-        "KubernetesRelease" => ("seedbed.dev", "v1alpha1", "kubernetesreleases", false),
         "Namespace" => ("", "v1", "namespaces", false),
         "Node" => ("", "v1", "nodes", false),
         "Pod" => ("", "v1", "pods", true),

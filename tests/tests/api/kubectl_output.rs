@@ -21,7 +21,8 @@ pub fn cases() -> Vec<Case> {
     ]
 }
 
-const KINDS: [(&str, &str, &str); 8] = [
+/// The names that users type. A new kind does not compile until it is here.
+const KINDS: [(&str, &str, &str); seedbed_crds::Kind::ALL.len()] = [
     ("devclusters", "dc", "DevCluster"),
     ("nodepools", "np", "NodePool"),
     ("clusterupgrades", "cu", "ClusterUpgrade"),
