@@ -159,7 +159,7 @@ fn apply_release(instance: &Instance, api: &SeedApi, release: &Path) -> Result<O
         api.delete_and_wait::<KubernetesRelease>(
             "delete the outdated KubernetesRelease",
             &name,
-            Duration::MAX,
+            Duration::from_mins(2),
         )?;
     }
     let changed = api.apply("create the KubernetesRelease", &[manifest])?;

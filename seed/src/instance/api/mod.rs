@@ -36,8 +36,8 @@ pub(crate) const FIELD_MANAGER: &str = "seedbed-up";
 
 /// The API server ends a request after the same time.
 const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
-/// `down --force` must not wait long for a seed cluster that hangs.
-const LIST_TIMEOUT: Duration = Duration::from_secs(10);
+/// `down --force` and the readiness check must not wait long for a seed cluster that hangs.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(10);
 const CRD_TIMEOUT: Duration = Duration::from_mins(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -58,7 +58,7 @@ impl SeedApi {
 
     /// Fails unless the API server reports that it is ready.
     pub(crate) fn check_ready(&self) -> Result<()> {
-        self.0.call("check whether the seed's API server is ready", REQUEST_TIMEOUT, async |client| {
+        self.0.call("check whether the seed's API server is ready", SHORT_TIMEOUT, async |client| {
             let request = Request::new("").get("readyz", &GetParams::default());
             client.request_text(request.map_err(kube::Error::BuildRequest)?).await.map(drop)
         })
@@ -81,14 +81,14 @@ impl SeedApi {
 
     /// Returns the objects of a custom kind in all namespaces.
     pub(crate) fn list<K: Kind>(&self, purpose: &str) -> Result<Vec<Stored<K>>> {
-        let list = self.0.call(purpose, LIST_TIMEOUT, async |client| {
+        let list = self.0.call(purpose, SHORT_TIMEOUT, async |client| {
             Api::<Stored<K>>::all(client).list(&ListParams::default()).await
         });
         // An API server that has just started may not serve custom resources yet. Only a missing definition
         // proves that there are no objects.
         if list.is_err() {
             let name = format!("{}.{}", K::plural(&()), K::group(&()));
-            let definition = self.0.call(purpose, LIST_TIMEOUT, async |client| {
+            let definition = self.0.call(purpose, SHORT_TIMEOUT, async |client| {
                 api_of(client, &kind::<CustomResourceDefinition>(), None).get_opt(&name).await
             })?;
             if definition.is_none() {
