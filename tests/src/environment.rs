@@ -163,7 +163,7 @@ impl TestEnvironment {
                 env
             }
             Err(error) => {
-                save_logs(&instance, &programs.target.join("test-logs").join(kind));
+                save_logs(&instance, &programs.target.join("test-logs").join(format!("{kind}-start")));
                 let cleanup_error = delete_instance(&instance).err().unwrap_or_default();
                 panic!("cannot start the seed cluster: {error} {cleanup_error}")
             }
