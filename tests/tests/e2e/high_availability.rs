@@ -131,6 +131,7 @@ pub async fn control_plane_survives_a_failure(ctx: TestContext) {
         written.acknowledged.len(),
         written.longest_gap.as_secs_f32()
     ));
+    super::deletion::leaves_nothing(ctx).await;
 }
 
 /// Cuts off all three control planes, brings one back, and rebuilds etcd from it.
@@ -153,6 +154,7 @@ pub async fn lost_quorum_is_recovered(ctx: TestContext) {
     wait_until_ready(&ctx, CREATION_TIMEOUT, "DevCluster", CLUSTER).await;
     assert_one_control_plane(&ctx).await;
     child_cluster(&ctx, CLUSTER).await.get("ConfigMap", "before-recovery").await;
+    super::deletion::leaves_nothing(ctx).await;
 }
 
 async fn assert_one_control_plane(ctx: &TestContext) {

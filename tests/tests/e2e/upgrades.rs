@@ -75,12 +75,22 @@ pub async fn can_be_cancelled_without_api_server(ctx: TestContext) {
 pub async fn late_failure_restores_snapshot(ctx: TestContext) {
     let rollback = fail_after_commit(&ctx, "restored", false).await;
     assert!(rollback["revertedDisks"].is_null(), "{rollback}");
+    assert_next_upgrade_completes(&ctx).await;
 }
 
 /// Does the same with a damaged etcd snapshot. The operator reverts the disk to its snapshot on the host instead.
 pub async fn damaged_snapshot_reverts_disk(ctx: TestContext) {
     let rollback = fail_after_commit(&ctx, "reverted", true).await;
     assert_eq!(rollback["revertedDisks"], json!([CONTROL_PLANE]), "{rollback}");
+    assert_next_upgrade_completes(&ctx).await;
+}
+
+async fn assert_next_upgrade_completes(ctx: &TestContext) {
+    edit_version(ctx, NEW.as_str());
+    let name = find_running_upgrade(ctx, NEW.as_str()).await;
+    seed_objects(ctx).patch("ClusterUpgrade", &name, &json!({"spec": {"soak": "10s"}})).await.unwrap();
+    wait_for_phase(ctx, &name, "Done").await;
+    assert_upgraded(ctx).await;
 }
 
 /// Runs an upgrade that fails after the commit, and checks that the old state is back. Returns the status of the
@@ -206,7 +216,7 @@ pub async fn three_control_planes_are_upgraded(ctx: TestContext) {
     deletion::leaves_nothing(ctx).await;
 }
 
-/// Changes `spec.version` by two minor versions, which needs two upgrades.
+/// Changes `spec.version` by two minor versions, which needs two upgrades. Control plane nodes can join afterwards.
 pub async fn one_edit_upgrades_two_minors(ctx: TestContext) {
     let oldest = versions::previous();
     let manifest = std::fs::read_to_string(sample_manifest()).unwrap();
@@ -227,6 +237,7 @@ pub async fn one_edit_upgrades_two_minors(ctx: TestContext) {
     }
     let child = assert_upgraded(&ctx).await;
     assert_no_write_lost(&child, writer).await;
+    high_availability::scale(&ctx, 3).await;
     deletion::leaves_nothing(ctx).await;
 }
 
