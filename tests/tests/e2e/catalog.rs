@@ -70,14 +70,14 @@ fn functions() -> Vec<Case> {
         [Upgrade] "upgrade: one edit upgrades two minor versions", ThreeReleases, ChangedClusters => upgrades::one_edit_upgrades_two_minors;
         [Short] "data: `up` does not bring the deleted sample back", Instance, AsFound => user_data::up_does_not_bring_the_sample_back;
         [Short, Containers, Emulated] "hypervisor: passes the conformance suite", Instance, AsFound => hypervisor::passes_conformance_suite;
-        [Containers] "hypervisor: passes the conformance suite with virtual machines", Instance, AsFound => hypervisor::virtual_machines_pass_conformance_suite;
+        [Containers] "hypervisor: virtual machines pass the conformance suite", Instance, AsFound => hypervisor::virtual_machines_pass_conformance_suite;
         [Containers, Emulated] "guest: runs jobs and survives a power cut", Instance, AsFound => hypervisor::runs_guest_jobs;
         [Containers] "guest: runs jobs on an emulated virtual machine", Instance, AsFound => hypervisor::runs_emulated_guest_jobs;
         [Containers] "guest: libvirt survives interrupted calls of the agent", Instance, AsFound => hypervisor::survives_interrupted_agent_calls;
         [Containers] "conditions: have the error of a crash-looping API server", Instance, AsFound => settings::ending_api_server_gives_its_error;
         [Containers] "memory: does not depend on what a cluster stores", Instance, AsFound => memory::large_objects_do_not_count;
         [Containers] "pod networks: Flannel connects the nodes, and its failure is reported", Instance, ChangedInstance => pod_networks::flannel_connects_nodes;
-        [Containers, Emulated] "network policies: are enforced, or the cluster says why not", Instance, AsFound => network_policies::are_enforced;
+        [Containers, Emulated] "network policies: are enforced, or the cluster says why not", Instance, ChangedInstance => network_policies::are_enforced;
         [Containers] "data: `up` leaves the changed sample alone", Sample, ChangedInstance => user_data::up_leaves_the_sample_alone;
         [Emulated] "deletion: a retained cluster keeps running", Instance, ChangedInstance => deletion::retained_cluster_keeps_running;
     }

@@ -89,7 +89,10 @@ fn options_for(cases: &[Case], suite: Option<Suite>) -> EnvironmentOptions {
     }
     let is_emulated = match suite {
         Some(suite) => suite == Suite::Emulated,
-        None => std::env::var("SEEDBED_MACHINES").is_ok_and(|machines| machines == "emulated"),
+        None => {
+            std::env::var("SEEDBED_MACHINES").is_ok_and(|machines| machines == "emulated")
+                || cases.iter().all(|case| case.suites == [Suite::Emulated])
+        }
     };
     EnvironmentOptions {
         machines: Some(if is_emulated { MachineType::Emulated } else { MachineType::Container }),

@@ -23,10 +23,19 @@ pub async fn prepare(ctx: &TestContext, needs: Needs, as_found: bool) {
         Needs::OldSample => (versions::old(), false),
         Needs::OldAddons => (versions::old(), true),
     };
+    // Only instances with container machines get the images when they start.
+    if with_addons && !ctx.env.has_container_machines() {
+        ctx.env.load_addons();
+    }
+    // `up` can give the sample one more add-on than its file has.
+    let fits = |cluster: &Value| {
+        let addons = addon_names(cluster);
+        cluster["spec"]["version"] == version && (addons.is_empty() || addons == addon_names(&objects()[0]))
+    };
     let existing = seed_objects(ctx).find("DevCluster", CLUSTER).await;
-    if let Some(cluster) = existing.filter(|cluster| as_found && cluster["spec"]["version"] == version) {
+    if let Some(cluster) = existing.filter(|cluster| as_found && fits(cluster)) {
         delete_leftovers(ctx);
-        if with_addons && cluster["spec"]["addons"][0].is_null() {
+        if with_addons && addon_names(&cluster).is_empty() {
             apply(ctx, &version, true);
         }
     } else {
@@ -45,9 +54,17 @@ pub async fn prepare(ctx: &TestContext, needs: Needs, as_found: bool) {
     }
 }
 
+/// Returns the cluster and the pool in the sample's file.
+fn objects() -> Vec<Value> {
+    serde_saphyr::from_multiple(&std::fs::read_to_string(sample_manifest()).unwrap()).unwrap()
+}
+
+fn addon_names(cluster: &Value) -> Vec<Value> {
+    cluster["spec"]["addons"].as_array().into_iter().flatten().map(|addon| addon["name"].clone()).collect()
+}
+
 fn apply(ctx: &TestContext, version: &str, with_addons: bool) {
-    let text = std::fs::read_to_string(sample_manifest()).unwrap();
-    let mut objects: Vec<Value> = serde_saphyr::from_multiple(&text).unwrap();
+    let mut objects = objects();
     let spec = objects[0]["spec"].as_object_mut().unwrap();
     spec.insert("version".to_owned(), version.into());
     if !with_addons {
