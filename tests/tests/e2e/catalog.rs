@@ -62,14 +62,15 @@ fn functions() -> Vec<Case> {
         [Containers] "control plane: etcd is rebuilt after it lost its quorum", Sample, ChangedClusters => high_availability::lost_quorum_is_recovered;
         [Upgrade] "upgrade: a cluster of the old version is Ready", OldSample, AsFound => upgrades::old_cluster_is_ready;
         [Short, Upgrade] "upgrade: is rolled back if the version is reverted during the soak", OldSample, AsFound => upgrades::reverted_version_rolls_back;
-        [Short, Upgrade] "upgrade: completes despite a killed operator and a power cut", OldSample, ChangedClusters => upgrades::completes_despite_failures;
+        [Short] "upgrade: completes, and its cluster can be deleted", OldSample, ChangedClusters => upgrades::completes;
+        [Upgrade] "upgrade: completes despite a killed operator and a power cut", OldAddons, ChangedClusters => upgrades::completes_despite_failures;
         [Upgrade] "upgrade: can be canceled while the API server is down", OldAddons, AsFound => upgrades::can_be_cancelled_without_api_server;
         [Upgrade] "upgrade: a failure after the commit restores the etcd backup", OldAddons, ChangedClusters => upgrades::late_failure_restores_snapshot;
         [Upgrade] "upgrade: a damaged etcd backup reverts the disk instead", OldAddons, ChangedClusters => upgrades::damaged_snapshot_reverts_disk;
         [Upgrade] "upgrade: three control plane nodes respond while one is replaced", OldAddons, ChangedClusters => upgrades::three_control_planes_are_upgraded;
         [Upgrade] "upgrade: one edit upgrades two minor versions", ThreeReleases, ChangedClusters => upgrades::one_edit_upgrades_two_minors;
         [Short] "data: `up` does not bring the deleted sample back", Instance, AsFound => user_data::up_does_not_bring_the_sample_back;
-        [Short, Containers, Emulated] "hypervisor: passes the conformance suite", Instance, AsFound => hypervisor::passes_conformance_suite;
+        [Containers, Emulated] "hypervisor: passes the conformance suite", Instance, AsFound => hypervisor::passes_conformance_suite;
         [Containers] "hypervisor: virtual machines pass the conformance suite", Instance, AsFound => hypervisor::virtual_machines_pass_conformance_suite;
         [Containers, Emulated] "guest: runs jobs and survives a power cut", Instance, AsFound => hypervisor::runs_guest_jobs;
         [Containers] "guest: runs jobs on an emulated virtual machine", Instance, AsFound => hypervisor::runs_emulated_guest_jobs;

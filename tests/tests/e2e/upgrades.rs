@@ -75,22 +75,23 @@ pub async fn can_be_cancelled_without_api_server(ctx: TestContext) {
 pub async fn late_failure_restores_snapshot(ctx: TestContext) {
     let rollback = fail_after_commit(&ctx, "restored", false).await;
     assert!(rollback["revertedDisks"].is_null(), "{rollback}");
-    assert_next_upgrade_completes(&ctx).await;
+    complete_upgrade(&ctx).await;
 }
 
 /// Does the same with a damaged etcd snapshot. The operator reverts the disk to its snapshot on the host instead.
 pub async fn damaged_snapshot_reverts_disk(ctx: TestContext) {
     let rollback = fail_after_commit(&ctx, "reverted", true).await;
     assert_eq!(rollback["revertedDisks"], json!([CONTROL_PLANE]), "{rollback}");
-    assert_next_upgrade_completes(&ctx).await;
+    complete_upgrade(&ctx).await;
 }
 
-async fn assert_next_upgrade_completes(ctx: &TestContext) {
+/// Changes `spec.version`, and checks the upgraded cluster. Returns its objects.
+async fn complete_upgrade(ctx: &TestContext) -> Objects {
     edit_version(ctx, NEW.as_str());
     let name = find_running_upgrade(ctx, NEW.as_str()).await;
     seed_objects(ctx).patch("ClusterUpgrade", &name, &json!({"spec": {"soak": "10s"}})).await.unwrap();
     wait_for_phase(ctx, &name, "Done").await;
-    assert_upgraded(ctx).await;
+    assert_upgraded(ctx).await
 }
 
 /// Runs an upgrade that fails after the commit, and checks that the old state is back. Returns the status of the
@@ -132,6 +133,13 @@ async fn fail_after_commit(ctx: &TestContext, name: &str, damage_snapshot: bool)
     child.create(config_map("after")).await.unwrap();
     seed.delete("ClusterUpgrade", name).await;
     upgrade["status"]["rollback"].clone()
+}
+
+pub async fn completes(ctx: TestContext) {
+    let writer = BackgroundWriter::start(&ctx, "completed", WRITE_TIMEOUT).await;
+    let child = complete_upgrade(&ctx).await;
+    assert_no_write_lost(&child, writer).await;
+    deletion::leaves_nothing(ctx).await;
 }
 
 /// Runs an upgrade to its end. The operator is killed at the start of each step, the control plane's machine loses
