@@ -12,7 +12,7 @@ minute=${SEEDBED_TEST_MINUTE:-60}
 # CI shows the last 25 lines. The others are the heading, the count, and the error of make.
 summary_lines=21
 failed=()
-declare -A supervisors
+declare -A supervisors=()
 # Set by ask_for_root.
 has_sudo=''
 
