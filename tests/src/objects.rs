@@ -3,7 +3,7 @@
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::core::GroupVersionKind;
 use kube::{Api, Client};
-use seedbed_crds::{GROUP, Kind};
+use seedbed_crds::{GROUP, Kind, VERSION};
 use serde_json::{Value, json};
 
 use crate::{eventually, eventually_within};
@@ -29,7 +29,7 @@ pub struct Objects {
 /// Returns the group, version and plural of a kind, and true if the kind is namespaced.
 fn resource_of(kind: &str) -> (&'static str, &'static str, &'static str, bool) {
     if let Some(own) = Kind::ALL.into_iter().find(|own| own.as_str() == kind) {
-        return (GROUP, "v1alpha1", own.plural(), own.is_namespaced());
+        return (GROUP, VERSION, own.plural(), own.is_namespaced());
     }
     match kind {
         "Namespace" => ("", "v1", "namespaces", false),

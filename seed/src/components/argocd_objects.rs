@@ -51,9 +51,9 @@ pub(crate) fn apply(api: &SeedApi, gitops: &GitOps) -> Result<bool> {
 }
 
 fn seedbed_kinds() -> Vec<ApiResource> {
-    let kinds = seedbed_crds::crds().into_iter().map(|crd| {
-        let kind = GroupVersionKind::gvk(&crd.spec.group, seedbed_crds::VERSION, &crd.spec.names.kind);
-        ApiResource::from_gvk_with_plural(&kind, &crd.spec.names.plural)
+    let kinds = seedbed_crds::Kind::ALL.into_iter().map(|kind| {
+        let type_ = GroupVersionKind::gvk(seedbed_crds::GROUP, seedbed_crds::VERSION, kind.as_str());
+        ApiResource::from_gvk_with_plural(&type_, kind.plural())
     });
     kinds.collect()
 }
