@@ -87,9 +87,7 @@ pub async fn damaged_snapshot_reverts_disk(ctx: TestContext) {
 
 /// Changes `spec.version`, and checks the upgraded cluster. Returns its objects.
 async fn complete_upgrade(ctx: &TestContext) -> Objects {
-    edit_version(ctx, NEW.as_str());
-    let name = find_running_upgrade(ctx, NEW.as_str()).await;
-    seed_objects(ctx).patch("ClusterUpgrade", &name, &json!({"spec": {"soak": "10s"}})).await.unwrap();
+    let name = start_upgrade(ctx, "10s").await;
     wait_for_phase(ctx, &name, "Done").await;
     assert_upgraded(ctx).await
 }
@@ -152,11 +150,7 @@ pub async fn completes_despite_failures(ctx: TestContext) {
     shell(format!("{} {image} || true", ctr("rm"))).await;
     assert!(!shell(ctr("ls -q")).await.contains(&image), "{image} was not deleted");
     let writer = BackgroundWriter::start(&ctx, "carried-out", WRITE_TIMEOUT).await;
-    edit_version(&ctx, NEW.as_str());
-    let seed = seed_objects(&ctx);
-    let name = find_running_upgrade(&ctx, NEW.as_str()).await;
-    // The default soak time of five minutes would only make the test longer.
-    seed.patch("ClusterUpgrade", &name, &json!({"spec": {"soak": "10s"}})).await.unwrap();
+    let (seed, name) = (seed_objects(&ctx), start_upgrade(&ctx, "10s").await);
     let (mut started, mut power_cut) = (BTreeSet::new(), false);
     wait_for(&ctx, UPGRADE_TIMEOUT, "the upgrade is Done", async || {
         let upgrade = seed.get("ClusterUpgrade", &name).await;
@@ -200,10 +194,7 @@ pub async fn completes_despite_failures(ctx: TestContext) {
 pub async fn three_control_planes_are_upgraded(ctx: TestContext) {
     high_availability::scale(&ctx, 3).await;
     let writer = BackgroundWriter::start(&ctx, "three", WRITE_TIMEOUT).await;
-    edit_version(&ctx, NEW.as_str());
-    let seed = seed_objects(&ctx);
-    let name = find_running_upgrade(&ctx, NEW.as_str()).await;
-    seed.patch("ClusterUpgrade", &name, &json!({"spec": {"soak": "1m"}})).await.unwrap();
+    let (seed, name) = (seed_objects(&ctx), start_upgrade(&ctx, "1m").await);
     let id = "ControlPlane/DevMachine/demo-cp-1";
     wait_for(&ctx, UPGRADE_TIMEOUT, "the second API server is being replaced", async || {
         let upgrade = seed.get("ClusterUpgrade", &name).await;
@@ -271,6 +262,14 @@ async fn assert_upgraded(ctx: &TestContext) -> Objects {
     }
     assert_no_upgrade_leftovers(ctx, &system).await;
     child
+}
+
+/// Changes `spec.version`, and returns the name of the upgrade. The default soak time of five minutes would only make the test longer.
+async fn start_upgrade(ctx: &TestContext, soak: &str) -> String {
+    edit_version(ctx, NEW.as_str());
+    let name = find_running_upgrade(ctx, NEW.as_str()).await;
+    seed_objects(ctx).patch("ClusterUpgrade", &name, &json!({"spec": {"soak": soak}})).await.unwrap();
+    name
 }
 
 fn edit_version(ctx: &TestContext, version: &str) {
