@@ -61,7 +61,7 @@ impl PoolScope {
             && !self.skewed.contains(&metadata::uid(machine))
     }
 
-    /// Compares the machine's processors and memory with those of the pool.
+    /// Compares the machine's CPUs and memory with those of the pool.
     pub fn size(&self, machine: &DevMachine) -> Size {
         let desired = machine::desired_size(machine);
         let is_pools = desired == MachineSize::from(&self.pool.spec.machine);

@@ -48,7 +48,7 @@ pub struct PowerObservation {
     pub restart: Option<Restart>,
     /// The progress of the guest's shutdown.
     pub shutdown: Shutdown,
-    /// The progress towards other processors or memory; none if the domain has those that it should.
+    /// The progress of a change of CPUs or memory; none if the domain has the desired size.
     pub resize: Option<Resize>,
 }
 
