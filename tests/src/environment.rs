@@ -10,11 +10,11 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::Signal;
 use seedbed_seed::{
-    DownOptions, Instance, LibvirtMode, LocalCluster, MachineType, NoProgress, OPERATOR_UNIT, Outcome,
-    ProcessId, ProgressReporter, SYSTEM_NAMESPACE, UpOptions,
+    Instance, LibvirtMode, LocalCluster, MachineType, NoProgress, OPERATOR_UNIT, Outcome, ProcessId,
+    ProgressReporter, SYSTEM_NAMESPACE, UpOptions,
 };
 
-use crate::{TIMEOUT, eventually, repository_root};
+use crate::{TIMEOUT, eventually, instances, repository_root};
 
 /// Paths of the programs that the tests run.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ pub struct Programs {
 
 impl Programs {
     /// Finds the programs next to this test program. Builds a release if `SEEDBED_TEST_RELEASE` is not set.
-    fn find(with_guest_image: bool, other_releases: &[String]) -> Self {
+    pub fn find(with_guest_image: bool, other_releases: &[String]) -> Self {
         let own = std::env::current_exe().unwrap();
         // target/debug/deps/<test program>
         let built = own.ancestors().nth(2).unwrap().to_owned();
@@ -89,10 +89,6 @@ pub struct EnvironmentOptions {
     pub simulated: bool,
 }
 
-/// The directory of all instances. The path is short because Linux stores only 63 bytes of a loop device's file name
-/// (`LO_NAME_SIZE`).
-const INSTANCES_ROOT: &str = "/var/tmp/seedbed";
-
 /// The operator's `RUST_LOG`.
 pub const OPERATOR_LOG_FILTER: &str = "info,seedbed_operator=debug";
 
@@ -121,18 +117,8 @@ impl ProgressReporter for ProgressPrinter {
 impl TestEnvironment {
     /// Deletes what killed test programs left behind, and starts a new environment.
     pub fn start(kind: &str, options: EnvironmentOptions) -> Self {
-        assert!(
-            nix::unistd::geteuid().is_root(),
-            "run the tests as root: they create namespaces and start libvirtd"
-        );
+        let instance = instances::claim(kind);
         let programs = Programs::find(options.machines.is_some(), options.other_releases);
-        let root = Path::new(INSTANCES_ROOT);
-        let owners = root.join(".owners");
-        fs::create_dir_all(&owners).unwrap();
-        delete_stale_instances(root, &owners);
-        let name = format!("{kind}-{}", std::process::id());
-        ProcessId::current().unwrap().write(&owners.join(&name)).unwrap();
-        let instance = Instance::with_root(root, &name).unwrap();
         let repository = repository_root();
         let up = UpOptions {
             mode: Some(if options.simulated { LibvirtMode::None } else { LibvirtMode::Namespace }),
@@ -163,8 +149,11 @@ impl TestEnvironment {
                 env
             }
             Err(error) => {
-                save_logs(&instance, &programs.target.join("test-logs").join(format!("{kind}-start")));
-                let cleanup_error = delete_instance(&instance).err().unwrap_or_default();
+                instances::save_logs(
+                    &instance,
+                    &programs.target.join("test-logs").join(format!("{kind}-start")),
+                );
+                let cleanup_error = instances::delete(&instance).err().unwrap_or_default();
                 panic!("cannot start the seed cluster: {error} {cleanup_error}")
             }
         }
@@ -206,7 +195,7 @@ impl TestEnvironment {
                 let log = fs::read_to_string(self.instance().log(OPERATOR_UNIT)).unwrap_or_default();
                 let lines: Vec<&str> = log.lines().collect();
                 let last = lines[lines.len().saturating_sub(8)..].join("\n");
-                let cleanup_error = delete_instance(self.instance()).err().unwrap_or_default();
+                let cleanup_error = instances::delete(self.instance()).err().unwrap_or_default();
                 panic!("the operator did not become the leader: {last} {cleanup_error}");
             }
             std::thread::sleep(Duration::from_millis(500));
@@ -303,14 +292,12 @@ impl TestEnvironment {
 
     /// Copies the logs of the instance to a directory, which it empties first.
     pub fn save_logs(&self, to: &Path) {
-        save_logs(self.instance(), to);
+        instances::save_logs(self.instance(), to);
     }
 
     /// Deletes the instance.
     pub fn stop(&self) -> Result<(), String> {
-        delete_instance(self.instance())?;
-        let owner = self.instance().root().join(".owners").join(self.instance().name());
-        fs::remove_file(owner).map_err(|error| error.to_string())
+        instances::delete(self.instance())
     }
 }
 
@@ -339,37 +326,4 @@ pub fn run_command(command: &mut Command) -> Result<String, String> {
         return Ok(text(&output.stdout));
     }
     Err(format!("{}{}", text(&output.stderr), text(&output.stdout)))
-}
-
-/// Copies the logs of an instance. Its deletion would delete them, too.
-fn save_logs(instance: &Instance, to: &Path) {
-    let _ = fs::remove_dir_all(to);
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(instance.dir().join("logs")).into_iter().flatten().flatten() {
-        let _ = fs::copy(entry.path(), to.join(entry.file_name()));
-    }
-}
-
-fn delete_instance(instance: &Instance) -> Result<(), String> {
-    let options = DownOptions { force: true, ..DownOptions::default() };
-    instance.down(options, &mut NoProgress).map_err(|error| error.to_string())
-}
-
-/// Deletes the instances of test programs that no longer run.
-fn delete_stale_instances(root: &Path, owners: &Path) {
-    for entry in fs::read_dir(owners).unwrap().flatten() {
-        let running = ProcessId::read(&entry.path()).ok().flatten().is_some_and(|owner| owner.is_running());
-        let name = entry.file_name().to_string_lossy().into_owned();
-        if running {
-            continue;
-        }
-        let Ok(instance) = Instance::with_root(root, &name) else {
-            continue;
-        };
-        println!("deleting instance {name}, which a killed test program left behind");
-        match delete_instance(&instance) {
-            Ok(()) => fs::remove_file(entry.path()).unwrap(),
-            Err(error) => println!("cannot delete instance {name}: {error}"),
-        }
-    }
 }

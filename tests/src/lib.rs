@@ -21,6 +21,7 @@ mod case;
 mod environment;
 pub mod fixtures;
 pub mod idle;
+pub mod instances;
 pub mod objects;
 mod suite;
 mod wait;
