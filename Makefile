@@ -185,9 +185,8 @@ bench-upgrade: build-packages ## Measure how long an upgrade and its rollback ta
 	@hack/bench-upgrade
 
 .PHONY: bench-snapshot
-bench-snapshot: build-packages ## Measure how long a snapshot, a restore, a clone and a wake-up take, compared with a new cluster (run it as root)
-	@cargo build --quiet --locked --package seedbed-cli --package seedbed-operator
-	@tests/snapshots --bench
+bench-snapshot: build-packages ## Measure how long a snapshot, a restore, a clone and a wake-up take, compared with a new cluster
+	@hack/test --case 'benchmark: create, restore, clone and wake'
 
 export CLUSTERS WORKERS
 .PHONY: bench-scale

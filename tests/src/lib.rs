@@ -33,6 +33,6 @@ pub use self::{
         pinned_version, run_command, target_dir,
     },
     objects::{Condition, Objects},
-    suite::{Suite, repository_root},
+    suite::{Suite, panic_message, repository_root},
     wait::{TIMEOUT, eventually, eventually_within, poll_until},
 };

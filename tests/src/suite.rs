@@ -100,9 +100,11 @@ impl TestEnvironment {
                 body(TestContext { env: self, client }).await;
             });
         });
-        thread.join().map_err(|panic| {
-            let text = panic.downcast_ref::<String>().cloned();
-            text.or_else(|| panic.downcast_ref::<&str>().map(|t| (*t).to_owned())).unwrap_or_default()
-        })
+        thread.join().map_err(|panic| panic_message(&*panic))
     }
+}
+
+pub fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
+    let text = panic.downcast_ref::<String>().cloned();
+    text.or_else(|| panic.downcast_ref::<&str>().map(|t| (*t).to_owned())).unwrap_or_default()
 }

@@ -1,9 +1,10 @@
 //! All end-to-end cases. Each can run alone and in any order. The order here only saves time: cases that can share a sample follow each other.
 
-use crate::harness::{Case, Leaves, Needs, Suite, Work};
+use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
     addons, creation, deletion, disks, high_availability, hypervisor, images, instances, memory,
-    network_policies, outages, pod_networks, secrets, settings, upgrades, user_data, workers, workloads,
+    network_policies, outages, pod_networks, secrets, settings, snapshots, upgrades, user_data, workers,
+    workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -17,6 +18,17 @@ macro_rules! functions {
     };
 }
 
+/// Each entry has its suites, its name, what its computer has at the start, and its function.
+macro_rules! alone {
+    ($([$($suite:ident),+] $name:literal, $installed:ident => $body:path;)+) => {
+        vec![$(Case {
+            name: $name,
+            suites: &[$(Suite::$suite),+],
+            work: Work::Alone { installed: Installed::$installed, body: $body },
+        }),+]
+    };
+}
+
 macro_rules! scripts {
     ($([$($suite:ident),+] $name:literal => $line:literal;)+) => {
         vec![$(Case { name: $name, suites: &[$(Suite::$suite),+], work: Work::Script($line) }),+]
@@ -24,7 +36,7 @@ macro_rules! scripts {
 }
 
 pub fn cases() -> Vec<Case> {
-    [functions(), scripts()].concat()
+    [functions(), alone(), scripts()].concat()
 }
 
 fn functions() -> Vec<Case> {
@@ -42,6 +54,7 @@ fn functions() -> Vec<Case> {
         [Containers] "outages: an isolated node comes back", Addons, AsFound => outages::isolated_node_comes_back;
         [Short, Containers, Emulated] "images: pods run what was loaded", Sample, AsFound => images::pods_run_what_was_loaded;
         [Short, Containers, Emulated] "images: machines only read the registry", Sample, AsFound => images::machines_only_read_the_registry;
+        [Short, Snapshots] "snapshots: a restore and a clone have the saved data", Addons, AsFound => snapshots::restore_and_clone_have_the_data;
         [Short, Containers] "data: a volume survives changes of its worker", Addons, ChangedClusters => user_data::volume_survives_changes_of_its_worker;
         [Containers] "images: a node that joins later gets them", Sample, AsFound => images::later_node_gets_them;
         [Containers] "instances: do not reach each other", Sample, AsFound => instances::do_not_reach_each_other;
@@ -84,6 +97,15 @@ fn functions() -> Vec<Case> {
     }
 }
 
+fn alone() -> Vec<Case> {
+    alone! {
+        [Snapshots] "snapshots: an exported file becomes a cluster, and a restart loses nothing", Instance => snapshots::exported_file_becomes_a_cluster;
+        [Snapshots] "snapshots: work with three control plane nodes", Instance => snapshots::work_with_three_control_planes;
+        [Emulated] "snapshots: work on virtual machines", Instance => snapshots::work_on_virtual_machines;
+        [Bench] "benchmark: create, restore, clone and wake", Instance => snapshots::benchmark;
+    }
+}
+
 fn scripts() -> Vec<Case> {
     scripts! {
         [Short] "manifests: work with your own Argo CD and Prometheus" => "manifests";
@@ -93,9 +115,6 @@ fn scripts() -> Vec<Case> {
         [Commands] "commands: explain everyday mistakes" => "mishaps";
         [Commands] "access: pods reach mounts, host aliases and peers" => "access";
         [Emulated] "access: virtual machines have mounts, NFS and AppArmor" => "access --emulated";
-        [Short] "snapshots: a restore and a clone have the saved data" => "snapshots";
-        [Snapshots] "snapshots: work with Ingresses, exports and three control plane nodes" => "snapshots --all";
-        [Emulated] "snapshots: work on virtual machines" => "snapshots --emulated";
         [Snapshots] "data loss: mounted directories" => "data-loss mounts";
         [Snapshots] "data loss: a lost control plane node" => "data-loss lost";
         [Snapshots] "data loss: stopped processes" => "data-loss processes";

@@ -29,6 +29,8 @@ mod outside;
 mod pod_networks;
 mod secrets;
 mod settings;
+mod snapshots;
+mod terminal;
 mod upgrades;
 mod user_data;
 mod versions;

@@ -5,6 +5,8 @@ use std::pin::Pin;
 use seedbed_tests::TestContext;
 use strum::{Display, EnumString};
 
+use super::Computer;
+
 /// A group of cases that one make command runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString)]
 #[strum(serialize_all = "lowercase")]
@@ -23,6 +25,8 @@ pub enum Suite {
     Install,
     Fresh,
     Takeover,
+    /// Measurements, which have make targets of their own.
+    Bench,
 }
 
 /// What exists when the body of a case starts. There are no other clusters.
@@ -64,12 +68,26 @@ pub enum Leaves {
     ChangedInstance,
 }
 
+/// What a case with a computer of its own finds there. No instance has a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display)]
+pub enum Installed {
+    /// The case runs `up` itself, or needs no instance.
+    #[strum(to_string = "a computer without an instance")]
+    Nothing,
+    #[strum(to_string = "an instance of its own")]
+    Instance,
+    #[strum(to_string = "an instance of its own, without the images of add-ons")]
+    BareInstance,
+}
+
 pub type Body = fn(TestContext) -> Pin<Box<dyn Future<Output = ()>>>;
 
 #[derive(Clone, Copy)]
 pub enum Work {
     /// A function that runs in the instance of the harness.
     Function { needs: Needs, leaves: Leaves, body: Body },
+    /// A function whose instances no other case uses.
+    Alone { installed: Installed, body: fn(&mut Computer) },
     /// A script in `tests` with its arguments, separated by spaces. It starts and removes its own instances.
     Script(&'static str),
 }
@@ -85,7 +103,7 @@ impl Case {
     pub fn needs(&self) -> Option<Needs> {
         match self.work {
             Work::Function { needs, .. } => Some(needs),
-            Work::Script(_) => None,
+            Work::Alone { .. } | Work::Script(_) => None,
         }
     }
 

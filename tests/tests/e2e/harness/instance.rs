@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use seedbed_tests::{EnvironmentOptions, TestEnvironment, run_command};
+use seedbed_tests::{EnvironmentOptions, TestEnvironment};
 
 use super::case::{Body, Leaves, Needs};
-use super::sample;
+use super::{evidence, sample};
 
 pub struct SharedInstance {
     options: EnvironmentOptions,
@@ -18,8 +18,8 @@ impl SharedInstance {
         Self { options, running: None }
     }
 
-    /// Provides what a case needs, and runs its body. After a failure, `evidence` has a support bundle and the instance's logs.
-    pub fn run(&mut self, needs: Needs, leaves: Leaves, body: Body, evidence: &Path) -> Result<(), String> {
+    /// Provides what a case needs, and runs its body. After a failure, `dir` has a support bundle and the instance's logs.
+    pub fn run(&mut self, needs: Needs, leaves: Leaves, body: Body, dir: &Path) -> Result<(), String> {
         if needs == Needs::NewInstance || matches!(self.running, Some((_, Leaves::ChangedInstance))) {
             self.remove()?;
         }
@@ -36,7 +36,7 @@ impl SharedInstance {
             })
         });
         *left = if result.is_ok() { leaves } else { Leaves::ChangedInstance };
-        result.map_err(|error| format!("{error}\n{}", collect_evidence(env, evidence)))
+        result.map_err(|error| format!("{error}\n{}", evidence::collect(env.instance(), dir)))
     }
 
     pub fn remove(&mut self) -> Result<(), String> {
@@ -44,18 +44,5 @@ impl SharedInstance {
             return Ok(());
         };
         env.stop().map_err(|error| format!("cannot delete the instance of the tests: {error}"))
-    }
-}
-
-/// Returns a sentence that says where the files are.
-fn collect_evidence(env: &TestEnvironment, dir: &Path) -> String {
-    // The logs are there even if the case has broken the seed cluster.
-    env.save_logs(dir);
-    let bundle = run_command(env.plugin("support-bundle").arg("--file").arg(dir.join("support-bundle.tar")));
-    match bundle {
-        Ok(_) => format!("The logs and a support bundle are in {}", dir.display()),
-        Err(error) => {
-            format!("The logs are in {}, but the support bundle has failed: {error}", dir.display())
-        }
     }
 }

@@ -3,6 +3,8 @@
 //! `SEEDBED_E2E_SUITE` names the suite, or is `all`. Without it nothing runs, so that `cargo test --workspace` starts no cluster.
 
 mod case;
+mod computer;
+mod evidence;
 mod instance;
 mod sample;
 mod script;
@@ -15,7 +17,8 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use seedbed_seed::MachineType;
 use seedbed_tests::{EnvironmentOptions, target_dir};
 
-pub use self::case::{Case, Leaves, Needs, Suite, Work};
+pub use self::case::{Case, Installed, Leaves, Needs, Suite, Work};
+pub use self::computer::Computer;
 use self::instance::SharedInstance;
 pub use self::sample::delete_clusters;
 use crate::versions;
@@ -70,7 +73,12 @@ fn run_case(case: Case, instance: &mut SharedInstance) -> Result<(), Failed> {
     println!();
     let result = match case.work {
         Work::Function { needs, leaves, body } => instance.run(needs, leaves, body, &evidence),
-        // The script's machines need the CPUs and the memory.
+        // The machines of the case need the CPUs and the memory.
+        Work::Alone { installed, body } => instance.remove().and_then(|()| {
+            let machines =
+                if case.suites == [Suite::Emulated] { MachineType::Emulated } else { MachineType::Container };
+            computer::run(installed, machines, body, &evidence)
+        }),
         Work::Script(line) => instance.remove().and_then(|()| script::run(line, &evidence)),
     };
     println!("took {} s: {}", began.elapsed().as_secs(), case.name);
@@ -106,6 +114,7 @@ fn print_list(cases: &[Case]) {
         let suites: Vec<String> = case.suites.iter().map(Suite::to_string).collect();
         let work = match case.work {
             Work::Function { needs, .. } => format!("needs {needs}"),
+            Work::Alone { installed, .. } => format!("needs {installed}"),
             Work::Script(line) => format!("runs tests/{line}"),
         };
         println!("{}\n    {work}; suites: {}", case.name, suites.join(", "));

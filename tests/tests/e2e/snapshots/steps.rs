@@ -1,0 +1,161 @@
+//! The steps that the cases combine. Each checks its result, and records how long it took until all pods ran.
+
+use std::collections::BTreeMap;
+use std::time::{Instant, SystemTime};
+
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::jiff::Timestamp;
+use seedbed_tests::repository_root;
+
+use super::rows::{self, Moment};
+use crate::terminal::{CommandLine, Terminal, ensure};
+
+pub struct Steps<'a> {
+    t: &'a Terminal,
+    pub seconds: BTreeMap<&'static str, f64>,
+}
+
+impl<'a> Steps<'a> {
+    pub fn new(t: &'a Terminal) -> Self {
+        Self { t, seconds: BTreeMap::new() }
+    }
+
+    /// Creates the sample with these of its add-ons.
+    pub fn create(&mut self, addons: &[&str]) {
+        let t = self.t;
+        t.seedbed("addon load").args(addons).run();
+        t.seed("wait --for=condition=Ready kubernetesreleases --all --timeout=10m").run();
+        let sample = t.read(repository_root().join("config/samples/devcluster.yaml")).unwrap();
+        let mut objects: Vec<serde_json::Value> = serde_saphyr::from_multiple(&sample).unwrap();
+        let own = objects[0]["spec"]["addons"].as_array_mut().unwrap();
+        own.retain(|addon| addons.iter().any(|name| addon["name"] == *name));
+        let list = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": objects});
+        self.timed("create", "demo", || {
+            t.seed("apply --filename -").input(list.to_string()).run();
+            t.seed("wait --for=condition=Ready devcluster/demo --timeout=60m").run();
+        });
+    }
+
+    pub fn take(&mut self, snapshot: &'static str) -> Moment {
+        let t = self.t;
+        let copies = if t.is_emulated() { "Overlay" } else { "Reflink" };
+        t.check(
+            "the host copies disks at once",
+            t.seed("get hypervisorhost local").field("{.status.diskCopies}").prints(copies),
+        );
+        Moment::around(t, snapshot, || {
+            let began = Instant::now();
+            t.seedbed("snapshot create demo").arg(snapshot).run();
+            self.seconds.insert("snapshot", began.elapsed().as_secs_f64());
+        })
+    }
+
+    pub fn restore(&mut self, moment: &Moment) {
+        let t = self.t;
+        let kubeconfig = t.seed("get secret demo-kubeconfig").field("{.data.value}");
+        let before = (addresses(t, "demo").text(), kubeconfig.text());
+        t.child("demo", "delete namespace rows --wait=false").run();
+        t.child("demo", "create configmap later").run();
+        t.wait_for(120, "the volume is deleted", || {
+            t.child("demo", "get persistentvolumes --output name").prints("")
+        });
+        self.until_ready("restore", "demo", t.seedbed("snapshot restore").arg(moment.snapshot));
+        t.wait_for(60, "the restored rows are those of the snapshot", || moment.is_in(t, "demo"));
+        t.check(
+            "nothing later is there",
+            t.child("demo", "get configmap later --ignore-not-found --output name").prints(""),
+        );
+        t.check("the addresses are the same", addresses(t, "demo").prints(&before.0));
+        t.check("the kubeconfig is the same", ensure(kubeconfig.text() == before.1, "another one"));
+    }
+
+    /// Creates the cluster `try`, and deletes the snapshot.
+    pub fn clone(&mut self, moment: &Moment) {
+        let t = self.t;
+        self.until_ready(
+            "clone",
+            "try",
+            t.seedbed(&format!("cluster clone snapshot/{} try", moment.snapshot)),
+        );
+        t.wait_for(60, "the clone has the rows of the snapshot", || moment.is_in(t, "try"));
+        t.child("try", "create configmap only-here").run();
+        t.check(
+            "the source lacks what the clone writes",
+            t.child("demo", "get configmap only-here --ignore-not-found --output name").prints(""),
+        );
+        for (cluster, what) in [("demo", "the source keeps its nodes"), ("try", "the clone has its own")] {
+            t.check(
+                what,
+                t.child(cluster, "get nodes").field(ADDRESSES).prints(&addresses(t, cluster).text()),
+            );
+        }
+        t.seedbed("snapshot delete").arg(moment.snapshot).run();
+        let rows = rows::in_api(t, "try").unwrap();
+        t.wait_for(60, "the clone writes without its snapshot", || rows::has_rows(t, "try", rows + 2));
+    }
+
+    pub fn hibernate_and_wake(&mut self) {
+        self.t.seedbed("cluster hibernate demo").run();
+        self.until_ready("wake", "demo", self.t.seedbed("cluster wake demo"));
+    }
+
+    /// Runs a command that waits until the cluster is Ready, which the statuses on the disks must not decide.
+    fn until_ready(&mut self, name: &'static str, cluster: &str, command: CommandLine) {
+        let t = self.t;
+        self.timed(name, cluster, || {
+            let began = now();
+            command.words(if t.is_emulated() { "--timeout 60" } else { "--timeout 15" }).run();
+            let dns = pods(t, cluster, "--namespace kube-system --selector k8s-app=kube-dns").unwrap();
+            let is_new = dns.iter().flat_map(containers).any(|container| is_ready_since(container, began));
+            t.check(&format!("{cluster} has a new CoreDNS when the command ends"), ensure(is_new, &dns));
+        });
+    }
+
+    /// Calls `action`, and waits until all pods of the cluster run.
+    pub fn timed(&mut self, name: &'static str, cluster: &str, action: impl FnOnce()) {
+        let (began, since) = (Instant::now(), now());
+        action();
+        self.t.wait_for(600, &format!("{name}: all pods of {cluster} run"), || {
+            pods_run(self.t, cluster, since)
+        });
+        self.seconds.insert(name, began.elapsed().as_secs_f64());
+    }
+}
+
+const ADDRESSES: &str = "{.items[*].status.addresses[0].address}";
+
+fn addresses(t: &Terminal, cluster: &str) -> CommandLine {
+    t.seed(&format!("get devmachines --selector seedbed.dev/cluster={cluster}")).field(ADDRESSES)
+}
+
+/// Returns the time in whole seconds, as the statuses of pods have it.
+fn now() -> i64 {
+    Timestamp::try_from(SystemTime::now()).unwrap().as_second()
+}
+
+fn pods(t: &Terminal, cluster: &str, flags: &str) -> Result<Vec<Pod>, String> {
+    t.seedbed("status").output()?;
+    let mut list = t.child(cluster, "get pods --output json").words(flags).json()?;
+    Ok(serde_json::from_value(list["items"].take()).unwrap())
+}
+
+fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten())
+}
+
+fn is_ready_since(container: &ContainerStatus, since: i64) -> bool {
+    let started = container.state.as_ref().and_then(|state| state.running.as_ref()?.started_at.as_ref());
+    container.ready && started.is_some_and(|started| started.0.as_second() >= since)
+}
+
+/// Succeeds if all pods are Ready, and have started since then. The statuses on the disks say Ready from the start.
+fn pods_run(t: &Terminal, cluster: &str, since: i64) -> Result<(), String> {
+    let runs = |pod: &Pod| {
+        pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Running"))
+            && containers(pod).all(|container| is_ready_since(container, since))
+    };
+    let pods = pods(t, cluster, "--all-namespaces --selector !job-name")?;
+    let waiting: Vec<_> = pods.iter().filter(|pod| !runs(pod)).map(|pod| &pod.metadata.name).collect();
+    ensure(waiting.is_empty(), waiting)?;
+    t.seed("get devcluster").arg(cluster).condition("AddonsReady").prints("True *")
+}
