@@ -2,7 +2,7 @@
 
 use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
-    addons, creation, deletion, disks, high_availability, hypervisor, images, instances, memory,
+    addons, commands, creation, deletion, disks, high_availability, hypervisor, images, instances, memory,
     network_policies, outages, pod_networks, secrets, settings, snapshots, upgrades, user_data, workers,
     workloads,
 };
@@ -103,6 +103,11 @@ fn alone() -> Vec<Case> {
         [Snapshots] "snapshots: work with three control plane nodes", Instance => snapshots::work_with_three_control_planes;
         [Emulated] "snapshots: work on virtual machines", Instance => snapshots::work_on_virtual_machines;
         [Bench] "benchmark: create, restore, clone and wake", Instance => snapshots::benchmark;
+        [Commands] "commands: create a cluster from a k3d config file", Instance => commands::k3d_file_becomes_a_cluster;
+        [Commands] "commands: create a cluster, publish its ports, upgrade and delete it", Instance => commands::cluster_is_created_upgraded_and_deleted;
+        [Commands] "commands: load images, and look into a node", Instance => commands::images_and_nodes_are_managed;
+        [Commands] "commands: use kind config files, also without an instance", Instance => commands::kind_files_work;
+        [Commands] "commands: downloads survive interruptions", Instance => commands::downloads_survive_interruptions;
     }
 }
 
@@ -111,7 +116,6 @@ fn scripts() -> Vec<Case> {
         [Short] "manifests: work with your own Argo CD and Prometheus" => "manifests";
         [Containers] "docs: the quick start works" => "quick-start";
         [Tutorial] "docs: the tutorial prints what its page shows" => "tutorial";
-        [Commands] "commands: manage clusters, nodes, ports and upgrades" => "commands";
         [Commands] "commands: explain everyday mistakes" => "mishaps";
         [Commands] "access: pods reach mounts, host aliases and peers" => "access";
         [Emulated] "access: virtual machines have mounts, NFS and AppArmor" => "access --emulated";

@@ -13,6 +13,7 @@
 mod addons;
 mod background_writer;
 mod catalog;
+mod commands;
 mod creation;
 mod deletion;
 mod disks;
