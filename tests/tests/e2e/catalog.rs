@@ -3,8 +3,8 @@
 use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
     addons, commands, creation, deletion, disks, high_availability, hypervisor, images, instances, memory,
-    network_policies, outages, pod_networks, secrets, settings, snapshots, upgrades, user_data, workers,
-    workloads,
+    mishaps, network_policies, outages, pod_networks, secrets, settings, snapshots, upgrades, user_data,
+    workers, workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -108,6 +108,8 @@ fn alone() -> Vec<Case> {
         [Commands] "commands: load images, and look into a node", Instance => commands::images_and_nodes_are_managed;
         [Commands] "commands: use kind config files, also without an instance", Instance => commands::kind_files_work;
         [Commands] "commands: downloads survive interruptions", Instance => commands::downloads_survive_interruptions;
+        [Commands] "mishaps: everyday mistakes are explained", BareInstance => mishaps::are_explained;
+        [Commands] "mishaps: a sealed Secret blocks encryption", BareInstance => mishaps::sealed_secret_blocks_encryption;
     }
 }
 
@@ -116,7 +118,6 @@ fn scripts() -> Vec<Case> {
         [Short] "manifests: work with your own Argo CD and Prometheus" => "manifests";
         [Containers] "docs: the quick start works" => "quick-start";
         [Tutorial] "docs: the tutorial prints what its page shows" => "tutorial";
-        [Commands] "commands: explain everyday mistakes" => "mishaps";
         [Commands] "access: pods reach mounts, host aliases and peers" => "access";
         [Emulated] "access: virtual machines have mounts, NFS and AppArmor" => "access --emulated";
         [Snapshots] "data loss: mounted directories" => "data-loss mounts";

@@ -24,6 +24,7 @@ mod hypervisor;
 mod images;
 mod instances;
 mod memory;
+mod mishaps;
 mod network_policies;
 mod outages;
 mod outside;
