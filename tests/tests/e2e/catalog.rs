@@ -2,9 +2,9 @@
 
 use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
-    addons, commands, creation, deletion, disks, high_availability, hypervisor, images, instances, memory,
-    mishaps, network_policies, outages, pod_networks, secrets, settings, snapshots, upgrades, user_data,
-    workers, workloads,
+    access, addons, commands, creation, deletion, disks, high_availability, hypervisor, images, instances,
+    memory, mishaps, network_policies, outages, pod_networks, secrets, settings, snapshots, upgrades,
+    user_data, workers, workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -110,6 +110,9 @@ fn alone() -> Vec<Case> {
         [Commands] "commands: downloads survive interruptions", Instance => commands::downloads_survive_interruptions;
         [Commands] "mishaps: everyday mistakes are explained", BareInstance => mishaps::are_explained;
         [Commands] "mishaps: a sealed Secret blocks encryption", BareInstance => mishaps::sealed_secret_blocks_encryption;
+        [Commands] "access: pods reach mounts and host aliases", Instance => access::pods_reach_mounts_and_aliases;
+        [Commands] "access: peers reach each other", Instance => access::peers_reach_each_other;
+        [Emulated] "access: virtual machines have mounts, NFS and AppArmor", Instance => access::virtual_machines_have_mounts_nfs_and_apparmor;
     }
 }
 
@@ -118,8 +121,6 @@ fn scripts() -> Vec<Case> {
         [Short] "manifests: work with your own Argo CD and Prometheus" => "manifests";
         [Containers] "docs: the quick start works" => "quick-start";
         [Tutorial] "docs: the tutorial prints what its page shows" => "tutorial";
-        [Commands] "access: pods reach mounts, host aliases and peers" => "access";
-        [Emulated] "access: virtual machines have mounts, NFS and AppArmor" => "access --emulated";
         [Snapshots] "data loss: mounted directories" => "data-loss mounts";
         [Snapshots] "data loss: a lost control plane node" => "data-loss lost";
         [Snapshots] "data loss: stopped processes" => "data-loss processes";

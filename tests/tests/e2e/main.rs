@@ -10,6 +10,7 @@
     reason = "panics fail the case, and the output shows its progress"
 )]
 
+mod access;
 mod addons;
 mod background_writer;
 mod catalog;
