@@ -142,7 +142,7 @@ const QUICK: [&str; 4] = [CREATE, DELETE, "snapshot create a good", "snapshot re
 const READERS: &str = "doctor, shell, run, status, check, version, completion, cluster list, cluster describe, cluster kubeconfig, \
     cluster audit-log, cluster forward, upgrade plan, snapshot list, node shell, node logs, node console, image list, release list, release serve";
 
-/// Commands that `tests/commands`, `tests/snapshots` or a unit test interrupts.
+/// Commands that a unit test interrupts, or an end-to-end case in `e2e/commands` or `e2e/snapshots`.
 const ELSEWHERE: &str = "snapshot export, snapshot import, image load, image remove, addon load, release add, release build, \
     gitops init, support-bundle";
 
