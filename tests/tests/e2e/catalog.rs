@@ -2,9 +2,9 @@
 
 use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
-    access, addons, commands, creation, deletion, disks, high_availability, hypervisor, images, instances,
-    memory, mishaps, network_policies, outages, pod_networks, secrets, settings, snapshots, upgrades,
-    user_data, workers, workloads,
+    access, addons, charts, commands, creation, deletion, disks, high_availability, hypervisor, images,
+    instances, memory, mishaps, network_policies, outages, pod_networks, secrets, settings, snapshots,
+    upgrades, user_data, workers, workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -113,6 +113,7 @@ fn alone() -> Vec<Case> {
         [Commands] "access: pods reach mounts and host aliases", Instance => access::pods_reach_mounts_and_aliases;
         [Commands] "access: peers reach each other", Instance => access::peers_reach_each_other;
         [Emulated] "access: virtual machines have mounts, NFS and AppArmor", Instance => access::virtual_machines_have_mounts_nfs_and_apparmor;
+        [Team] "charts: an operator in a cluster manages two remote hosts", BareInstance => charts::operator_manages_two_remote_hosts;
     }
 }
 
@@ -137,7 +138,6 @@ fn scripts() -> Vec<Case> {
         [Team] "GitOps: Argo CD and Prometheus follow a cluster through its life" => "gitops --all";
         [Team] "GitOps: mistakes in the repository delete nothing" => "gitops-repository";
         [Team] "GitOps: a cluster returns after each of four mistakes" => "gitops --slips";
-        [Team] "charts: an operator in a cluster manages two remote hosts" => "chart";
         [Install] "install: the Debian package" => "install/run package";
         [Install] "install: the tarball" => "install/run tarball";
         [Install] "install: cargo install" => "install/run cargo";

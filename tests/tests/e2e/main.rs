@@ -14,6 +14,7 @@ mod access;
 mod addons;
 mod background_writer;
 mod catalog;
+mod charts;
 mod commands;
 mod creation;
 mod deletion;
