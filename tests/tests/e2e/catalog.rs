@@ -2,7 +2,7 @@
 
 use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
-    access, addons, charts, commands, creation, deletion, disks, high_availability, hypervisor, images,
+    access, addons, charts, commands, creation, deletion, disks, docs, high_availability, hypervisor, images,
     instances, memory, mishaps, network_policies, outages, pod_networks, secrets, settings, snapshots,
     upgrades, user_data, workers, workloads,
 };
@@ -114,6 +114,7 @@ fn alone() -> Vec<Case> {
         [Commands] "access: peers reach each other", Instance => access::peers_reach_each_other;
         [Emulated] "access: virtual machines have mounts, NFS and AppArmor", Instance => access::virtual_machines_have_mounts_nfs_and_apparmor;
         [Team] "charts: an operator in a cluster manages two remote hosts", BareInstance => charts::operator_manages_two_remote_hosts;
+        [Tutorial] "docs: the tutorial prints what its page shows", Nothing => docs::tutorial::prints_what_its_page_shows;
     }
 }
 
@@ -121,7 +122,6 @@ fn scripts() -> Vec<Case> {
     scripts! {
         [Short] "manifests: work with your own Argo CD and Prometheus" => "manifests";
         [Containers] "docs: the quick start works" => "quick-start";
-        [Tutorial] "docs: the tutorial prints what its page shows" => "tutorial";
         [Snapshots] "data loss: mounted directories" => "data-loss mounts";
         [Snapshots] "data loss: a lost control plane node" => "data-loss lost";
         [Snapshots] "data loss: stopped processes" => "data-loss processes";

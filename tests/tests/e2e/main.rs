@@ -19,6 +19,7 @@ mod commands;
 mod creation;
 mod deletion;
 mod disks;
+mod docs;
 mod environment;
 mod harness;
 mod high_availability;

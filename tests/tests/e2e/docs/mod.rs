@@ -1,0 +1,4 @@
+//! Follows pages of the documentation as a reader does.
+
+mod page;
+pub mod tutorial;
