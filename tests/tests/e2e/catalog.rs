@@ -115,13 +115,13 @@ fn alone() -> Vec<Case> {
         [Emulated] "access: virtual machines have mounts, NFS and AppArmor", Instance => access::virtual_machines_have_mounts_nfs_and_apparmor;
         [Team] "charts: an operator in a cluster manages two remote hosts", BareInstance => charts::operator_manages_two_remote_hosts;
         [Tutorial] "docs: the tutorial prints what its page shows", Nothing => docs::tutorial::prints_what_its_page_shows;
+        [Containers] "docs: the quick start works", Nothing => docs::quick_start::works;
     }
 }
 
 fn scripts() -> Vec<Case> {
     scripts! {
         [Short] "manifests: work with your own Argo CD and Prometheus" => "manifests";
-        [Containers] "docs: the quick start works" => "quick-start";
         [Snapshots] "data loss: mounted directories" => "data-loss mounts";
         [Snapshots] "data loss: a lost control plane node" => "data-loss lost";
         [Snapshots] "data loss: stopped processes" => "data-loss processes";
