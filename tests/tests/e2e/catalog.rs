@@ -4,7 +4,7 @@ use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
     access, addons, charts, commands, creation, deletion, disks, docs, high_availability, hypervisor, images,
     instances, memory, mishaps, network_policies, outages, pod_networks, secrets, settings, snapshots,
-    upgrades, user_data, workers, workloads,
+    takeover, upgrades, user_data, workers, workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -116,6 +116,8 @@ fn alone() -> Vec<Case> {
         [Team] "charts: an operator in a cluster manages two remote hosts", BareInstance => charts::operator_manages_two_remote_hosts;
         [Tutorial] "docs: the tutorial prints what its page shows", Nothing => docs::tutorial::prints_what_its_page_shows;
         [Containers] "docs: the quick start works", Nothing => docs::quick_start::works;
+        [Takeover] "takeover: from 0.1.0", Nothing => takeover::from_0_1_0;
+        [Takeover] "takeover: from 0.2.0", Nothing => takeover::from_0_2_0;
     }
 }
 
@@ -144,7 +146,5 @@ fn scripts() -> Vec<Case> {
         [Fresh] "fresh Debian: a checkout" => "fresh/run checkout";
         [Fresh] "fresh Debian: cargo install" => "fresh/run cargo";
         [Fresh] "fresh Debian: the Debian package" => "fresh/run package";
-        [Takeover] "takeover: from 0.1.0" => "takeover 0.1.0";
-        [Takeover] "takeover: from 0.2.0" => "takeover 0.2.0";
     }
 }

@@ -35,6 +35,7 @@ mod pod_networks;
 mod secrets;
 mod settings;
 mod snapshots;
+mod takeover;
 mod terminal;
 mod upgrades;
 mod user_data;

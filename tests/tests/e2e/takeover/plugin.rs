@@ -1,0 +1,57 @@
+//! The commands of one Seedbed version.
+
+use std::path::PathBuf;
+
+use seedbed_tests::repository_root;
+
+use crate::terminal::{CommandLine, Terminal};
+
+/// The plugin of one version, with its operator. kubectl goes through `run`, which selects the kubeconfig that this version writes.
+pub struct Plugin {
+    /// Its current directory is the version's checkout, in which 0.1.0 looks for its scripts.
+    pub terminal: Terminal,
+    binary: PathBuf,
+    operator: PathBuf,
+}
+
+impl Plugin {
+    /// Builds an earlier version, unless the cache has it.
+    pub fn released(t: &Terminal, version: &str) -> Self {
+        let checkout = t.command("").arg(repository_root().join("tests/released/build")).arg(version).text();
+        let mut terminal = t.clone();
+        terminal.cd(checkout);
+        Self {
+            binary: terminal.here("bin/kubectl-seedbed"),
+            operator: terminal.here("bin/seedbed-operator"),
+            terminal,
+        }
+    }
+
+    pub fn of_checkout(t: &Terminal) -> Self {
+        let mut terminal = t.clone();
+        terminal.cd(repository_root());
+        Self { terminal, binary: t.programs().supervisor.clone(), operator: t.programs().operator.clone() }
+    }
+
+    pub fn command(&self, words: &str) -> CommandLine {
+        self.terminal.command("").arg(&self.binary).words(words)
+    }
+
+    pub fn up(&self, flags: &str) -> CommandLine {
+        self.command("up --operator-binary").arg(&self.operator).words(flags)
+    }
+
+    /// Returns a kubectl command for the seed cluster.
+    pub fn seed(&self, words: &str) -> CommandLine {
+        self.command("run kubectl --context seed").words(words)
+    }
+
+    /// Returns a kubectl command for the sample.
+    pub fn child(&self, words: &str) -> CommandLine {
+        self.command("run kubectl --context default-demo").words(words)
+    }
+
+    pub fn get_addon_jobs(&self) -> CommandLine {
+        self.child("get jobs --namespace kube-system --selector seedbed.dev/addon")
+    }
+}
