@@ -3,8 +3,8 @@
 use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
     access, addons, charts, commands, creation, deletion, disks, docs, high_availability, hypervisor, images,
-    instances, memory, mishaps, network_policies, outages, pod_networks, secrets, settings, snapshots,
-    takeover, upgrades, user_data, workers, workloads,
+    install, instances, memory, mishaps, network_policies, outages, pod_networks, secrets, settings,
+    snapshots, takeover, upgrades, user_data, workers, workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -118,6 +118,9 @@ fn alone() -> Vec<Case> {
         [Containers] "docs: the quick start works", Nothing => docs::quick_start::works;
         [Takeover] "takeover: from 0.1.0", Nothing => takeover::from_0_1_0;
         [Takeover] "takeover: from 0.2.0", Nothing => takeover::from_0_2_0;
+        [Install] "install: the Debian package", Nothing => install::debian_package;
+        [Install] "install: the tarball", Nothing => install::tarball;
+        [Install] "install: cargo install", Nothing => install::cargo_install;
     }
 }
 
@@ -140,9 +143,6 @@ fn scripts() -> Vec<Case> {
         [Team] "GitOps: Argo CD and Prometheus follow a cluster through its life" => "gitops --all";
         [Team] "GitOps: mistakes in the repository delete nothing" => "gitops-repository";
         [Team] "GitOps: a cluster returns after each of four mistakes" => "gitops --slips";
-        [Install] "install: the Debian package" => "install/run package";
-        [Install] "install: the tarball" => "install/run tarball";
-        [Install] "install: cargo install" => "install/run cargo";
         [Fresh] "fresh Debian: a checkout" => "fresh/run checkout";
         [Fresh] "fresh Debian: cargo install" => "fresh/run cargo";
         [Fresh] "fresh Debian: the Debian package" => "fresh/run package";

@@ -25,6 +25,7 @@ mod harness;
 mod high_availability;
 mod hypervisor;
 mod images;
+mod install;
 mod instances;
 mod memory;
 mod mishaps;
