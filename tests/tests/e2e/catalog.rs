@@ -3,8 +3,8 @@
 use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
     access, addons, charts, commands, creation, deletion, disks, docs, high_availability, hypervisor, images,
-    install, instances, memory, mishaps, network_policies, outages, pod_networks, secrets, settings,
-    snapshots, takeover, upgrades, user_data, workers, workloads,
+    install, instances, manifests, memory, mishaps, network_policies, outages, pod_networks, secrets,
+    settings, snapshots, takeover, upgrades, user_data, workers, workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -121,12 +121,12 @@ fn alone() -> Vec<Case> {
         [Install] "install: the Debian package", Nothing => install::debian_package;
         [Install] "install: the tarball", Nothing => install::tarball;
         [Install] "install: cargo install", Nothing => install::cargo_install;
+        [Short] "manifests: work with your own Argo CD and Prometheus", Nothing => manifests::work_with_own_installations;
     }
 }
 
 fn scripts() -> Vec<Case> {
     scripts! {
-        [Short] "manifests: work with your own Argo CD and Prometheus" => "manifests";
         [Snapshots] "data loss: mounted directories" => "data-loss mounts";
         [Snapshots] "data loss: a lost control plane node" => "data-loss lost";
         [Snapshots] "data loss: stopped processes" => "data-loss processes";
