@@ -2,8 +2,8 @@
 
 use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
-    access, addons, charts, commands, creation, deletion, disks, docs, high_availability, hypervisor, images,
-    install, instances, manifests, memory, mishaps, network_policies, outages, pod_networks, secrets,
+    access, addons, charts, commands, creation, deletion, disks, docs, gitops, high_availability, hypervisor,
+    images, install, instances, manifests, memory, mishaps, network_policies, outages, pod_networks, secrets,
     settings, snapshots, takeover, upgrades, user_data, workers, workloads,
 };
 
@@ -122,6 +122,10 @@ fn alone() -> Vec<Case> {
         [Install] "install: the tarball", Nothing => install::tarball;
         [Install] "install: cargo install", Nothing => install::cargo_install;
         [Short] "manifests: work with your own Argo CD and Prometheus", Nothing => manifests::work_with_own_installations;
+        [Team] "GitOps: Argo CD and Prometheus follow a cluster through its life", Nothing => gitops::cluster_is_followed_through_its_life;
+        [Team] "GitOps: commits start, roll back and approve an upgrade", Nothing => gitops::commits_upgrade_a_cluster;
+        [Team] "GitOps: mistakes in the repository delete nothing", Nothing => gitops::mistakes_delete_nothing;
+        [Team] "GitOps: a cluster returns after each of four mistakes", Nothing => gitops::cluster_returns_after_mistakes;
     }
 }
 
@@ -140,9 +144,7 @@ fn scripts() -> Vec<Case> {
         [Upgrade] "settings: each field has its effect" => "settings fields";
         [Upgrade] "settings: change together with the version" => "settings version";
         [Upgrade] "settings: certificates are renewed" => "settings certificates";
-        [Team] "GitOps: Argo CD and Prometheus follow a cluster through its life" => "gitops --all";
         [Team] "GitOps: mistakes in the repository delete nothing" => "gitops-repository";
-        [Team] "GitOps: a cluster returns after each of four mistakes" => "gitops --slips";
         [Fresh] "fresh Debian: a checkout" => "fresh/run checkout";
         [Fresh] "fresh Debian: cargo install" => "fresh/run cargo";
         [Fresh] "fresh Debian: the Debian package" => "fresh/run package";

@@ -22,6 +22,7 @@ mod deletion;
 mod disks;
 mod docs;
 mod environment;
+mod gitops;
 mod harness;
 mod high_availability;
 mod hypervisor;
