@@ -5,11 +5,13 @@ mod git;
 mod history;
 mod monitoring;
 mod prometheus;
+mod recovery;
 mod steps;
 mod upgrade;
 
 use self::history::History;
 use self::prometheus::Prometheus;
+use self::recovery::Recovery;
 use crate::harness::Computer;
 use crate::versions;
 
@@ -41,5 +43,19 @@ pub fn commits_upgrade_a_cluster(computer: &mut Computer) {
     monitoring::check_panels_of_upgrades(t, &Prometheus::of(t));
     history.check(t);
     steps::delete(t);
+    t.seedbed("down").run();
+}
+
+pub fn cluster_returns_after_mistakes(computer: &mut Computer) {
+    let t = &mut computer.terminal;
+    steps::start(t, "");
+    steps::create(t, &versions::default());
+    let mut recovery = Recovery::new(t);
+    recovery.mistype_path();
+    recovery.reset_branch();
+    recovery.move_pool();
+    recovery.force_sync();
+    steps::delete(t);
+    recovery.return_without_git();
     t.seedbed("down").run();
 }
