@@ -144,7 +144,6 @@ fn scripts() -> Vec<Case> {
         [Upgrade] "settings: each field has its effect" => "settings fields";
         [Upgrade] "settings: change together with the version" => "settings version";
         [Upgrade] "settings: certificates are renewed" => "settings certificates";
-        [Team] "GitOps: mistakes in the repository delete nothing" => "gitops-repository";
         [Fresh] "fresh Debian: a checkout" => "fresh/run checkout";
         [Fresh] "fresh Debian: cargo install" => "fresh/run cargo";
         [Fresh] "fresh Debian: the Debian package" => "fresh/run package";

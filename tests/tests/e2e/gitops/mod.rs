@@ -6,12 +6,14 @@ mod history;
 mod monitoring;
 mod prometheus;
 mod recovery;
+mod repository;
 mod steps;
 mod upgrade;
 
 use self::history::History;
 use self::prometheus::Prometheus;
 use self::recovery::Recovery;
+pub use self::repository::mistakes_delete_nothing;
 use crate::harness::Computer;
 use crate::versions;
 
