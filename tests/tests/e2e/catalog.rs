@@ -2,9 +2,9 @@
 
 use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
-    access, addons, charts, commands, creation, deletion, disks, docs, gitops, high_availability, hypervisor,
-    images, install, instances, manifests, memory, mishaps, network_policies, outages, pod_networks, secrets,
-    settings, snapshots, takeover, upgrades, user_data, workers, workloads,
+    access, addons, charts, commands, creation, data_loss, deletion, disks, docs, gitops, high_availability,
+    hypervisor, images, install, instances, manifests, memory, mishaps, network_policies, outages,
+    pod_networks, secrets, settings, snapshots, takeover, upgrades, user_data, workers, workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -126,19 +126,19 @@ fn alone() -> Vec<Case> {
         [Team] "GitOps: commits start, roll back and approve an upgrade", Nothing => gitops::commits_upgrade_a_cluster;
         [Team] "GitOps: mistakes in the repository delete nothing", Nothing => gitops::mistakes_delete_nothing;
         [Team] "GitOps: a cluster returns after each of four mistakes", Nothing => gitops::cluster_returns_after_mistakes;
+        [Snapshots] "data loss: mounted directories", Nothing => data_loss::mounts::directories_are_protected;
+        [Snapshots] "data loss: a lost control plane node", Nothing => data_loss::lost_node::restore_keeps_the_remaining_disks;
+        [Snapshots] "data loss: stopped processes", Nothing => data_loss::processes::stopped_ones_are_restarted;
+        [Snapshots] "data loss: a full disk", Nothing => data_loss::full_disk::loses_no_data;
+        [Snapshots] "data loss: expired certificates", Nothing => data_loss::certificates::expired_ones_are_renewed;
+        [Snapshots] "data loss: a committed upgrade", Nothing => data_loss::upgrades::committed_one_is_undone;
+        [Snapshots] "data loss: a deletion during an upgrade", Nothing => data_loss::upgrades::deleted_cluster_completes_its_upgrade;
+        [Snapshots] "data loss: a storage pool without reflinks", Nothing => data_loss::full_disk::interrupted_copy_is_completed;
     }
 }
 
 fn scripts() -> Vec<Case> {
     scripts! {
-        [Snapshots] "data loss: mounted directories" => "data-loss mounts";
-        [Snapshots] "data loss: a lost control plane node" => "data-loss lost";
-        [Snapshots] "data loss: stopped processes" => "data-loss processes";
-        [Snapshots] "data loss: a full disk" => "data-loss disk";
-        [Snapshots] "data loss: expired certificates" => "data-loss certificates";
-        [Snapshots] "data loss: a committed upgrade" => "data-loss upgrade";
-        [Snapshots] "data loss: a deletion during an upgrade" => "data-loss halfway";
-        [Snapshots] "data loss: a storage pool without reflinks" => "data-loss copies";
         [Upgrade] "settings: a change is applied, and a wrong one is rolled back" => "settings short";
         [Upgrade] "settings: three control plane nodes lose no write" => "settings three";
         [Upgrade] "settings: each field has its effect" => "settings fields";

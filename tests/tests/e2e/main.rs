@@ -18,6 +18,7 @@ mod charts;
 mod commands;
 mod creation;
 mod dashboards;
+mod data_loss;
 mod deletion;
 mod disks;
 mod docs;
@@ -46,6 +47,7 @@ mod user_data;
 mod versions;
 mod workers;
 mod workloads;
+mod x509;
 
 fn main() -> std::process::ExitCode {
     harness::run(catalog::cases())

@@ -29,7 +29,7 @@ const KNOWN_DIFFERENCES: &[KnownDifference] = &[
     KnownDifference { line: "event HostConnected", reason: "a simulated host is connected from the start" },
     KnownDifference {
         line: r#"free_space -> "done""#,
-        reason: "the recording lacks this call, which only reads a number; tests/data-loss makes it on a real host",
+        reason: "the recording lacks this call, which only reads a number; tests/tests/e2e/data_loss makes it on a real host",
     },
     KnownDifference {
         line: r#"network -> {"active":false,"bridge":true,"ours":true,"range":true,"reservations":true}"#,
