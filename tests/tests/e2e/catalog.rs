@@ -2,9 +2,10 @@
 
 use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
-    access, addons, charts, commands, creation, data_loss, deletion, disks, docs, gitops, high_availability,
-    hypervisor, images, install, instances, manifests, memory, mishaps, network_policies, outages,
-    pod_networks, secrets, settings, snapshots, takeover, upgrades, user_data, workers, workloads,
+    access, addons, charts, commands, control_plane_settings, creation, data_loss, deletion, disks, docs,
+    gitops, high_availability, hypervisor, images, install, instances, manifests, memory, mishaps,
+    network_policies, outages, pod_networks, secrets, settings, snapshots, takeover, upgrades, user_data,
+    workers, workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -134,16 +135,16 @@ fn alone() -> Vec<Case> {
         [Snapshots] "data loss: a committed upgrade", Nothing => data_loss::upgrades::committed_one_is_undone;
         [Snapshots] "data loss: a deletion during an upgrade", Nothing => data_loss::upgrades::deleted_cluster_completes_its_upgrade;
         [Snapshots] "data loss: a storage pool without reflinks", Nothing => data_loss::full_disk::interrupted_copy_is_completed;
+        [Upgrade] "settings: a change is applied, and a wrong one is rolled back", BareInstance => control_plane_settings::change_is_applied_or_rolled_back;
+        [Upgrade] "settings: three control plane nodes lose no write", BareInstance => control_plane_settings::three_nodes_lose_no_write;
+        [Upgrade] "settings: each field has its effect", BareInstance => control_plane_settings::fields::each_has_its_effect;
+        [Upgrade] "settings: change together with the version", BareInstance => control_plane_settings::change_together_with_the_version;
+        [Upgrade] "settings: certificates are renewed", BareInstance => control_plane_settings::certificates_are_renewed;
     }
 }
 
 fn scripts() -> Vec<Case> {
     scripts! {
-        [Upgrade] "settings: a change is applied, and a wrong one is rolled back" => "settings short";
-        [Upgrade] "settings: three control plane nodes lose no write" => "settings three";
-        [Upgrade] "settings: each field has its effect" => "settings fields";
-        [Upgrade] "settings: change together with the version" => "settings version";
-        [Upgrade] "settings: certificates are renewed" => "settings certificates";
         [Fresh] "fresh Debian: a checkout" => "fresh/run checkout";
         [Fresh] "fresh Debian: cargo install" => "fresh/run cargo";
         [Fresh] "fresh Debian: the Debian package" => "fresh/run package";

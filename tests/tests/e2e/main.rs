@@ -16,6 +16,7 @@ mod background_writer;
 mod catalog;
 mod charts;
 mod commands;
+mod control_plane_settings;
 mod creation;
 mod dashboards;
 mod data_loss;
