@@ -26,8 +26,7 @@ impl<'a> Charts<'a> {
     pub fn install_for_the_first_time(&self) {
         let (t, seed) = (&self.terminal, self.seed);
         t.command("objcopy --strip-all").arg(&t.programs().operator).arg("operator").run();
-        t.command("")
-            .arg(repository_root().join("hack/operator-image"))
+        t.program(repository_root().join("hack/operator-image"))
             .words("image.tar localhost/seedbed-operator:test operator")
             .run();
         t.wait_for(900, "the new seed cluster is Ready", || {

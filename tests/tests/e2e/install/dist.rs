@@ -21,7 +21,7 @@ impl Dist {
         let named = env::var_os("SEEDBED_TEST_DIST").filter(|dir| !dir.is_empty());
         let dir = named.unwrap_or_else(|| {
             print_progress("building the packages");
-            t.command("").arg(repository_root().join("hack/dist")).text().into()
+            t.program(repository_root().join("hack/dist")).text().into()
         });
         let dir = repository_root().join(dir);
         assert!(dir.is_dir(), "found no directory {}", dir.display());

@@ -23,7 +23,7 @@ pub struct Mirror {
 impl Mirror {
     /// Starts the servers, whose files are in the current directory.
     pub fn serve(t: &Terminal, dist: &Dist) -> Self {
-        let content = PathBuf::from(t.command("").arg(repository_root().join("tests/install/mirror")).text());
+        let content = PathBuf::from(t.program(repository_root().join("tests/install/mirror")).text());
         Self { _servers: [serve_files(t, &content, dist), serve_images(t, &content)] }
     }
 }
@@ -36,7 +36,7 @@ fn serve_files(t: &Terminal, content: &Path, dist: &Dist) -> Background {
     for path in official.chain(packed) {
         symlink(&path, www.join(path.file_name().unwrap())).unwrap();
     }
-    t.command("").arg(t.provide("addons").join("bin/busybox")).words("httpd -f -h www -p").arg(FILES).start()
+    t.program(t.provide("addons").join("bin/busybox")).words("httpd -f -h www -p").arg(FILES).start()
 }
 
 fn serve_images(t: &Terminal, content: &Path) -> Background {

@@ -88,10 +88,7 @@ fn on_new_computer(computer: &mut Computer, install: impl FnOnce(&Terminal, &Use
     println!("the user's files are in {}", dir.path().display());
     // The removal of the instance needs the hosts file in that directory.
     computer.finally(move || dir.close().map_err(|error| error.to_string()));
-    // The builds can need a proxy for their downloads.
-    for name in ["NO_PROXY", "no_proxy"] {
-        terminal.export(name, std::env::var_os(name).unwrap_or_default());
-    }
+    terminal.allow_proxy();
 
     let t = &terminal;
     let dist = Dist::provide(t);

@@ -129,9 +129,7 @@ fn take_over(t: &Terminal, earlier: &Earlier) {
 fn prepared(t: &Terminal) -> Terminal {
     let mut t = t.clone();
     t.export("SEEDBED_LIBVIRT", "namespace");
-    for name in ["NO_PROXY", "no_proxy"] {
-        t.export(name, env::var_os(name).unwrap_or_default());
-    }
+    t.allow_proxy();
     // The user's cache must not get files of root. With this variable, each version builds as the user who has run sudo.
     if env::var_os("SUDO_UID").is_some() {
         t.export("SEEDBED_USER_PATH", env::var_os("PATH").unwrap());

@@ -17,7 +17,7 @@ pub struct Plugin {
 impl Plugin {
     /// Builds an earlier version, unless the cache has it.
     pub fn released(t: &Terminal, version: &str) -> Self {
-        let checkout = t.command("").arg(repository_root().join("tests/released/build")).arg(version).text();
+        let checkout = t.program(repository_root().join("tests/released/build")).arg(version).text();
         let mut terminal = t.clone();
         terminal.cd(checkout);
         Self {
@@ -34,7 +34,7 @@ impl Plugin {
     }
 
     pub fn command(&self, words: &str) -> CommandLine {
-        self.terminal.command("").arg(&self.binary).words(words)
+        self.terminal.program(&self.binary).words(words)
     }
 
     pub fn up(&self, flags: &str) -> CommandLine {

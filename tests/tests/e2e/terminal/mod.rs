@@ -100,6 +100,11 @@ impl Terminal {
         self.variables.insert(name.to_owned(), None);
     }
 
+    /// Lets commands use the proxy of whoever runs the tests, which builds can need for their downloads.
+    pub fn allow_proxy(&mut self) {
+        self.variables.retain(|name, _| !name.eq_ignore_ascii_case("NO_PROXY"));
+    }
+
     /// Puts a directory at the start of `PATH`.
     pub fn add_to_path(&mut self, dir: &Path) {
         let mut path = dir.as_os_str().to_owned();
@@ -146,6 +151,11 @@ impl Terminal {
     /// Returns a command. The words are split at spaces, and quotes work as in a shell, but nothing is expanded.
     pub fn command(&self, words: &str) -> CommandLine {
         CommandLine::new(&self.dir, &self.variables).words(words)
+    }
+
+    /// Returns a command that runs the program at this path.
+    pub fn program(&self, path: impl AsRef<Path>) -> CommandLine {
+        CommandLine::new(&self.dir, &self.variables).arg(path.as_ref())
     }
 
     /// Returns a command line for bash, for cases in which a pipe or a redirection is what a user types. More arguments are `$1` and so on.
