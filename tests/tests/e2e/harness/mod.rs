@@ -79,7 +79,7 @@ fn run_case(case: Case, instance: &mut SharedInstance) -> Result<(), Failed> {
                 if case.suites == [Suite::Emulated] { MachineType::Emulated } else { MachineType::Container };
             computer::run(installed, machines, body, &evidence)
         }),
-        Work::Script(line) => instance.remove().and_then(|()| script::run(line, &evidence)),
+        Work::Script(line) => instance.remove().and_then(|()| script::run(line)),
     };
     println!("took {} s: {}", began.elapsed().as_secs(), case.name);
     result.map_err(Failed::from)
