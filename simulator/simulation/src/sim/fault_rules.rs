@@ -8,8 +8,8 @@ use strum::VariantArray as _;
 use crate::Rng;
 use crate::call::{Boundary, Call, CallOutcome, InjectedError};
 
-/// Kinds that the operator watches, by their plural names.
-pub(crate) const WATCHED_KINDS: [&str; 9] = [
+/// Kinds whose watches are disturbed, by their plural names: all of the operator's own except `ClusterUpgrade`, and two of Kubernetes.
+pub(crate) const WATCHED_KINDS: [&str; seedbed_crds::Kind::ALL.len() - 1 + 2] = [
     "clustersnapshots",
     "clusterrestores",
     "devclusters",
