@@ -1,6 +1,9 @@
 //! A hibernated cluster and a snapshot whose certificates have expired.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::jiff::Timestamp;
+use serde_json::Value;
 
 use super::{configure_host, up};
 use crate::harness::Computer;
@@ -27,15 +30,27 @@ pub fn expired_ones_are_renewed(computer: &mut Computer) {
     });
 
     for command in ["cluster wake old", "snapshot restore expired"] {
+        let earlier = completed_renewals(t).unwrap();
         t.seedbed(command).run();
         t.check(
             &format!("after {command}, the worker node has a certificate from the operator"),
             t.in_machine("old-workers-0", "readlink").arg(KUBELET).prints("*kubelet-client-seedbed-*"),
         );
         t.wait_for(900, "the cluster renews its certificates as usual", || {
-            t.seed("get devcluster old").condition("SettingsDrift").prints("False *")
+            let now = completed_renewals(t)?;
+            ensure(!now.is_subset(&earlier), now)
         });
     }
+}
+
+/// Returns the UIDs of their `ClusterUpgrade` objects. The cluster's conditions do not show the end of a renewal on a slow computer, where
+/// the next one is already due by then.
+fn completed_renewals(t: &Terminal) -> Result<BTreeSet<String>, String> {
+    let upgrades = t.seed("get clusterupgrades --output json").json()?;
+    let is_completed =
+        |it: &&Value| it["spec"]["renewCertificates"] == true && it["status"]["phase"] == "Done";
+    let completed = upgrades["items"].as_array().into_iter().flatten().filter(is_completed);
+    Ok(completed.map(|upgrade| upgrade["metadata"]["uid"].to_string()).collect())
 }
 
 fn expiry(t: &Terminal, machine: &str, file: &str) -> Timestamp {

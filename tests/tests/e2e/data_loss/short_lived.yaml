@@ -4,6 +4,7 @@ kind: DevCluster
 metadata: {name: old}
 spec:
   version: $VERSION
+  upgrade: {soak: 1s}
   kubeadm:
     patches:
       - target: ClusterConfiguration
