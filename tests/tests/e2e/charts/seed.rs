@@ -1,7 +1,5 @@
 //! The seed cluster into which the charts are installed. It is a child cluster of the case's instance.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use super::inside;
@@ -62,8 +60,8 @@ impl<'a> Seed<'a> {
         self.t.wait_for(900, &format!("cluster {cluster} is Ready"), || {
             self.kubectl("get devcluster").arg(cluster).condition("Ready").prints("True*")
         });
-        let encoded = self.kubectl(&format!("get secret {cluster}-kubeconfig")).field("{.data.value}").text();
-        self.t.write(format!("{cluster}.kubeconfig"), STANDARD.decode(encoded).unwrap());
+        let kubeconfig = self.kubectl(&format!("get secret {cluster}-kubeconfig")).secret_data("value");
+        self.t.write(format!("{cluster}.kubeconfig"), kubeconfig);
     }
 
     /// Returns a kubectl command for one of its clusters. Only the instance's network has routes to them.

@@ -2,7 +2,7 @@
 
 use super::{SMALL_CLUSTER, configure_host, delete_cluster, up};
 use crate::harness::Computer;
-use crate::terminal::{CommandLine, Terminal, ensure};
+use crate::terminal::{CommandLine, Terminal};
 use crate::versions;
 
 pub fn committed_one_is_undone(computer: &mut Computer) {
@@ -12,13 +12,13 @@ pub fn committed_one_is_undone(computer: &mut Computer) {
     t.edit("devcluster up", &format!("{{version: {new}, upgrade: {{keepSnapshot: true, soak: 10s}}}}")).run();
     t.seed(&format!("wait --for=create clusterupgrade/up-{new} --timeout=1m")).run();
     t.seed(&format!("wait --for=condition=Succeeded clusterupgrade/up-{new} --timeout=20m")).run();
-    t.check("the upgrade is committed", api_server_has_version(t, "up", &new));
+    t.check("the upgrade is committed", t.child("up", "").has_server_version(&new));
     t.child("up", "create configmap later").run();
 
     let kept =
         t.seed("get clustersnapshots").field(r#"{.items[?(@.spec.clusterRef.name=="up")].metadata.name}"#);
     t.seedbed("snapshot restore").arg(kept.text()).run();
-    t.check("its snapshot brings the old version back", api_server_has_version(t, "up", &old));
+    t.check("its snapshot brings the old version back", t.child("up", "").has_server_version(&old));
     t.check("the nodes have the old version", kubelet_versions(t, "up").prints(&format!("{old} {old}")));
     t.check(
         "the cluster has the objects from before",
@@ -70,11 +70,6 @@ fn start_with_old_cluster(t: &mut Terminal, cluster: &str) {
     up(t, &format!("--release {old}"));
     configure_host(t);
     t.seedbed(&format!("cluster create {cluster} --version {old} {SMALL_CLUSTER}")).run();
-}
-
-fn api_server_has_version(t: &Terminal, cluster: &str, version: &str) -> Result<(), String> {
-    let found = &t.child(cluster, "version --output json").json()?["serverVersion"]["gitVersion"];
-    ensure(found == version, found)
 }
 
 fn kubelet_versions(t: &Terminal, cluster: &str) -> CommandLine {

@@ -5,8 +5,6 @@
 use std::fs;
 use std::time::{Duration, SystemTime};
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 
@@ -164,8 +162,8 @@ impl<'a> Recovery<'a> {
             in_pod(t, "cat /data/rows").prints(&self.rows.join("\n"))
         });
         t.check("the nodes have their addresses", node_addresses(t).prints(&self.addresses));
-        let encoded = t.seed("get secret dev-kubeconfig").field("{.data.value}").text();
-        let kubeconfig = t.write(t.path("kubeconfig"), STANDARD.decode(encoded).unwrap());
+        let kubeconfig =
+            t.write(t.path("kubeconfig"), t.seed("get secret dev-kubeconfig").secret_data("value"));
         t.check(
             "the kubeconfig in the Secret works",
             t.seedbed("run kubectl --kubeconfig").arg(kubeconfig).words("get deployment rows").output(),

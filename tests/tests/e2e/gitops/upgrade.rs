@@ -3,7 +3,7 @@
 use super::argocd::is_synced;
 use super::git;
 use super::steps::{CLUSTER_FILE, dev};
-use crate::terminal::{Terminal, ensure};
+use crate::terminal::Terminal;
 
 /// Starts an upgrade, and reverts its commit during the soak.
 pub fn roll_back(t: &Terminal, old: &str, new: &str) {
@@ -14,13 +14,13 @@ pub fn roll_back(t: &Terminal, old: &str, new: &str) {
         t.seed("get clusterupgrades").field("{.items[0].status.phase}").prints("Soak")
     });
     t.check("the cluster is still Progressing", is_synced(t, "cluster-dev", "Progressing"));
-    t.check("its API server has the new version", has_server_version(t, new));
+    t.check("its API server has the new version", dev(t, "").has_server_version(new));
     git::revert(t);
     t.wait_for(180, "it is Progressing while it is rolled back", || {
         is_synced(t, "cluster-dev", "Progressing")
     });
     t.wait_for(900, "it is Healthy", || is_synced(t, "cluster-dev", "Healthy"));
-    t.check("its API server has the old version", has_server_version(t, old));
+    t.check("its API server has the old version", dev(t, "").has_server_version(old));
 }
 
 /// Starts an upgrade that needs an approval, and approves it in a second commit.
@@ -39,9 +39,4 @@ pub fn approve(t: &Terminal, old: &str, new: &str) {
             .field("{.items[*].status.nodeInfo.kubeletVersion}")
             .prints(&format!("{new} {new}")),
     );
-}
-
-fn has_server_version(t: &Terminal, version: &str) -> Result<(), String> {
-    let found = &dev(t, "version --output json").json()?["serverVersion"]["gitVersion"];
-    ensure(found == version, found)
 }

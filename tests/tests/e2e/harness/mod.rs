@@ -20,7 +20,7 @@ use seedbed_tests::{EnvironmentOptions, target_dir};
 pub use self::case::{Case, Installed, Leaves, Needs, Suite, Work};
 pub use self::computer::Computer;
 use self::instance::SharedInstance;
-pub use self::sample::delete_clusters;
+pub use self::sample::{delete_clusters, sample_objects};
 use crate::versions;
 
 pub fn run(mut cases: Vec<Case>) -> ExitCode {

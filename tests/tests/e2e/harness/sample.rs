@@ -30,7 +30,8 @@ pub async fn prepare(ctx: &TestContext, needs: Needs, as_found: bool) {
     // `up` can give the sample one more add-on than its file has.
     let fits = |cluster: &Value| {
         let addons = addon_names(cluster);
-        cluster["spec"]["version"] == version && (addons.is_empty() || addons == addon_names(&objects()[0]))
+        cluster["spec"]["version"] == version
+            && (addons.is_empty() || addons == addon_names(&sample_objects()[0]))
     };
     let existing = seed_objects(ctx).find("DevCluster", CLUSTER).await;
     if let Some(cluster) = existing.filter(|cluster| as_found && fits(cluster)) {
@@ -55,7 +56,7 @@ pub async fn prepare(ctx: &TestContext, needs: Needs, as_found: bool) {
 }
 
 /// Returns the cluster and the pool in the sample's file.
-fn objects() -> Vec<Value> {
+pub fn sample_objects() -> Vec<Value> {
     serde_saphyr::from_multiple(&std::fs::read_to_string(sample_manifest()).unwrap()).unwrap()
 }
 
@@ -64,7 +65,7 @@ fn addon_names(cluster: &Value) -> Vec<Value> {
 }
 
 fn apply(ctx: &TestContext, version: &str, with_addons: bool) {
-    let mut objects = objects();
+    let mut objects = sample_objects();
     let spec = objects[0]["spec"].as_object_mut().unwrap();
     spec.insert("version".to_owned(), version.into());
     if !with_addons {

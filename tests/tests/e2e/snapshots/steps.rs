@@ -1,13 +1,13 @@
 //! The steps that the cases combine. Each checks its result, and records how long it took until all pods ran.
 
 use std::collections::BTreeMap;
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::jiff::Timestamp;
-use seedbed_tests::repository_root;
 
 use super::rows::{self, Moment};
+use crate::harness::sample_objects;
 use crate::terminal::{CommandLine, Terminal, ensure};
 
 pub struct Steps<'a> {
@@ -25,8 +25,7 @@ impl<'a> Steps<'a> {
         let t = self.t;
         t.seedbed("addon load").args(addons).run();
         t.seed("wait --for=condition=Ready kubernetesreleases --all --timeout=10m").run();
-        let sample = t.read(repository_root().join("config/samples/devcluster.yaml")).unwrap();
-        let mut objects: Vec<serde_json::Value> = serde_saphyr::from_multiple(&sample).unwrap();
+        let mut objects = sample_objects();
         let own = objects[0]["spec"]["addons"].as_array_mut().unwrap();
         own.retain(|addon| addons.iter().any(|name| addon["name"] == *name));
         let list = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": objects});
@@ -130,7 +129,7 @@ fn addresses(t: &Terminal, cluster: &str) -> CommandLine {
 
 /// Returns the time in whole seconds, as the statuses of pods have it.
 fn now() -> i64 {
-    Timestamp::try_from(SystemTime::now()).unwrap().as_second()
+    Timestamp::now().as_second()
 }
 
 fn pods(t: &Terminal, cluster: &str, flags: &str) -> Result<Vec<Pod>, String> {

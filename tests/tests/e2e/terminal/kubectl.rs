@@ -1,6 +1,9 @@
 //! The commands that most cases type.
 
-use super::{CommandLine, Terminal};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
+use super::{CommandLine, Terminal, ensure};
 
 impl Terminal {
     /// Returns a command of the plugin.
@@ -49,6 +52,18 @@ impl Terminal {
 }
 
 impl CommandLine {
+    /// Runs `kubectl get` for a Secret, and returns the data with this key.
+    #[track_caller]
+    pub fn secret_data(self, key: &str) -> Vec<u8> {
+        STANDARD.decode(self.field(&format!("{{.data.{key}}}")).text()).unwrap()
+    }
+
+    /// Succeeds if the API server of this kubectl command, which has no verb yet, has the version.
+    pub fn has_server_version(self, version: &str) -> Result<(), String> {
+        let found = &self.words("version --output json").json()?["serverVersion"]["gitVersion"];
+        ensure(found == version, found)
+    }
+
     /// Makes `kubectl get` print a `JSONPath`.
     pub fn field(self, path: &str) -> Self {
         self.arg("--output").arg(format!("jsonpath={path}"))
