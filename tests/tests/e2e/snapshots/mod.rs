@@ -2,6 +2,7 @@
 
 mod rows;
 mod steps;
+mod timeline;
 
 use seedbed_tests::{TestContext, target_dir};
 use serde_json::{Map, json};
@@ -120,10 +121,11 @@ pub fn work_with_three_control_planes(computer: &mut Computer) {
     });
 }
 
-/// Writes the times to `target/bench/snapshot.json`.
+/// Writes the times to `target/bench/snapshot.json`, and the timelines to `target/bench/snapshot`.
 pub fn benchmark(computer: &mut Computer) {
     let t = &computer.terminal;
     let mut steps = Steps::new(t);
+    steps.timelines = Some(target_dir().join("bench/snapshot"));
     steps.create(ALL_ADDONS);
     restore_and_clone(&mut steps, t);
     clone_is_reachable(t);

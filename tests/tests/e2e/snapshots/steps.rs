@@ -1,23 +1,27 @@
 //! The steps that the cases combine. Each checks its result, and records how long it took until all pods ran.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::jiff::Timestamp;
 
 use super::rows::{self, Moment};
+use super::timeline;
 use crate::harness::sample_objects;
 use crate::terminal::{CommandLine, Terminal, ensure};
 
 pub struct Steps<'a> {
     t: &'a Terminal,
     pub seconds: BTreeMap<&'static str, f64>,
+    /// Where each timed step leaves its timeline.
+    pub timelines: Option<PathBuf>,
 }
 
 impl<'a> Steps<'a> {
     pub fn new(t: &'a Terminal) -> Self {
-        Self { t, seconds: BTreeMap::new() }
+        Self { t, seconds: BTreeMap::new(), timelines: None }
     }
 
     /// Creates the sample with these of its add-ons.
@@ -29,10 +33,15 @@ impl<'a> Steps<'a> {
         let own = objects[0]["spec"]["addons"].as_array_mut().unwrap();
         own.retain(|addon| addons.iter().any(|name| addon["name"] == *name));
         let list = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": objects});
-        self.timed("create", "demo", || {
+        let create = || {
             t.seed("apply --filename -").input(list.to_string()).run();
             t.seed("wait --for=condition=Ready devcluster/demo --timeout=60m").run();
+        };
+        self.timed_until("create", "demo", create, || {
+            let installed = t.child("demo", "--namespace kube-system get jobs").field(INSTALLED).output()?;
+            ensure(addons.iter().all(|addon| *addon == UNTIMED || installed.contains(addon)), installed)
         });
+        t.wait_for(600, "all add-ons are installed", || addons_are_ready(t, "demo"));
     }
 
     pub fn take(&mut self, snapshot: &'static str) -> Moment {
@@ -104,6 +113,7 @@ impl<'a> Steps<'a> {
         self.timed(name, cluster, || {
             let began = now();
             command.words(if t.is_emulated() { "--timeout 60" } else { "--timeout 15" }).run();
+            t.update_contexts();
             let dns = pods(t, cluster, "--namespace kube-system --selector k8s-app=kube-dns").unwrap();
             let is_new = dns.iter().flat_map(containers).any(|container| is_ready_since(container, began));
             t.check(&format!("{cluster} has a new CoreDNS when the command ends"), ensure(is_new, &dns));
@@ -112,13 +122,38 @@ impl<'a> Steps<'a> {
 
     /// Calls `action`, and waits until all pods of the cluster run.
     pub fn timed(&mut self, name: &'static str, cluster: &str, action: impl FnOnce()) {
-        let (began, since) = (Instant::now(), now());
+        let t = self.t;
+        self.timed_until(name, cluster, action, || addons_are_ready(t, cluster));
+    }
+
+    fn timed_until(
+        &mut self,
+        name: &'static str,
+        cluster: &str,
+        action: impl FnOnce(),
+        has_addons: impl Fn() -> Result<(), String>,
+    ) {
+        let t = self.t;
+        let (began, since) = (Instant::now(), Timestamp::now());
         action();
-        self.t.wait_for(600, &format!("{name}: all pods of {cluster} run"), || {
-            pods_run(self.t, cluster, since)
+        t.update_contexts();
+        t.wait_every(Duration::from_millis(500), 600, &format!("{name}: all pods of {cluster} run"), || {
+            has_addons().and_then(|()| pods_run(t, cluster, since.as_second()))
         });
         self.seconds.insert(name, began.elapsed().as_secs_f64());
+        if let Some(dir) = &self.timelines {
+            timeline::write(t, cluster, since, &dir.join(name));
+        }
     }
+}
+
+/// No time includes this add-on, because it is Ready only after its second scrape, in production too.
+const UNTIMED: &str = "metrics-server";
+
+const INSTALLED: &str = "{.items[?(@.status.succeeded==1)].metadata.name}";
+
+fn addons_are_ready(t: &Terminal, cluster: &str) -> Result<(), String> {
+    t.seed("get devcluster").arg(cluster).condition("AddonsReady").prints("True *")
 }
 
 const ADDRESSES: &str = "{.items[*].status.addresses[0].address}";
@@ -133,7 +168,6 @@ fn now() -> i64 {
 }
 
 fn pods(t: &Terminal, cluster: &str, flags: &str) -> Result<Vec<Pod>, String> {
-    t.seedbed("status").output()?;
     let mut list = t.child(cluster, "get pods --output json").words(flags).json()?;
     Ok(serde_json::from_value(list["items"].take()).unwrap())
 }
@@ -153,8 +187,11 @@ fn pods_run(t: &Terminal, cluster: &str, since: i64) -> Result<(), String> {
         pod.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Running"))
             && containers(pod).all(|container| is_ready_since(container, since))
     };
-    let pods = pods(t, cluster, "--all-namespaces --selector !job-name")?;
+    let pods = pods(
+        t,
+        cluster,
+        &format!("--all-namespaces --selector !job-name,app.kubernetes.io/name!={UNTIMED}"),
+    )?;
     let waiting: Vec<_> = pods.iter().filter(|pod| !runs(pod)).map(|pod| &pod.metadata.name).collect();
-    ensure(waiting.is_empty(), waiting)?;
-    t.seed("get devcluster").arg(cluster).condition("AddonsReady").prints("True *")
+    ensure(waiting.is_empty(), waiting)
 }

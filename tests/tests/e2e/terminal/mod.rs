@@ -182,12 +182,24 @@ impl Terminal {
 
     /// Repeats `attempt` until it succeeds. After so many seconds, or eight times as many with emulated machines, it fails the case.
     #[track_caller]
-    pub fn wait_for<T>(&self, seconds: u64, what: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T {
+    pub fn wait_for<T>(&self, seconds: u64, what: &str, attempt: impl FnMut() -> Result<T, String>) -> T {
+        self.wait_every(POLL_INTERVAL, seconds, what, attempt)
+    }
+
+    /// Does the same as [`Self::wait_for`], with another pause between the attempts.
+    #[track_caller]
+    pub fn wait_every<T>(
+        &self,
+        pause: Duration,
+        seconds: u64,
+        what: &str,
+        mut attempt: impl FnMut() -> Result<T, String>,
+    ) -> T {
         let patience = if self.is_emulated() { 8 } else { 1 };
         let deadline = Instant::now() + Duration::from_secs(seconds * patience);
         loop {
             match attempt() {
-                Err(_) if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
+                Err(_) if Instant::now() < deadline => std::thread::sleep(pause),
                 result => return self.check(what, result),
             }
         }
