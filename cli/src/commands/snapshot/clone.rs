@@ -10,12 +10,14 @@ use kube::{
     api::{Patch, PatchParams},
 };
 use seedbed_crds::{ClusterSnapshot, DevCluster, Mount, NodePool, conditions::condition};
-use seedbed_planner::snapshot::Contents;
+use seedbed_planner::snapshot::{
+    Contents,
+    clone::{CloneOptions, InheritedMounts},
+};
 use seedbed_seed::LOCAL_HOST;
 use serde_json::json;
 
 use super::{
-    clone_spec::{CloneOptions, InheritedMounts},
     objects::{contents, create, create_or_join, create_with_time, host, stored},
     take,
 };

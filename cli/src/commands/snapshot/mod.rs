@@ -3,7 +3,6 @@
 
 mod archive;
 mod clone;
-mod clone_spec;
 mod deleted;
 mod objects;
 mod restore;

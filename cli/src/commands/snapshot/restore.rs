@@ -10,7 +10,7 @@ use seedbed_crds::{
 use seedbed_planner::{names::RESULT_ANNOTATION, snapshot::Contents};
 
 use super::{
-    clone_spec, deleted,
+    deleted,
     objects::{self, POLL_INTERVAL, contents, create_or_join, create_with_time, wait, wait_until},
 };
 use crate::{
@@ -207,7 +207,7 @@ async fn create_missing_pools(
             let pool = if cluster == contents.name {
                 deleted::pool(name, spec)
             } else {
-                clone_spec::CloneOptions::default().pool(contents, name, spec, cluster)
+                seedbed_planner::snapshot::clone::CloneOptions::default().pool(contents, name, spec, cluster)
             };
             let pool = create_or_join(seed, &pool, |found| found.spec.cluster_ref.name == cluster).await?;
             console.print_step(

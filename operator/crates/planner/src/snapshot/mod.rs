@@ -3,6 +3,7 @@
 //! A restore and a clone work alike. Both create a machine for each one in the snapshot, which starts with its disks and keeps its
 //! node.
 
+pub mod clone;
 mod contents;
 pub mod restore;
 pub mod space;

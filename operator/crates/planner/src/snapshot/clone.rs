@@ -10,11 +10,12 @@ use seedbed_crds::{
     ClusterSource, ControlPlane, DeletionPolicy, DevCluster, DevClusterSpec, LocalReference,
     MachineResources, Mount, Network, NodePool, NodePoolSpec, PoolSource, lifetime,
 };
-use seedbed_planner::snapshot::Contents;
+
+use super::Contents;
 
 /// What a clone gets of the mounts of its source.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum InheritedMounts {
+pub enum InheritedMounts {
     /// The pods of a clone start by themselves, and would change the files of the source.
     #[default]
     ReadOnly,
@@ -23,17 +24,17 @@ pub(super) enum InheritedMounts {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct CloneOptions {
-    pub(super) node_cidr: Option<Ipv4Net>,
-    pub(super) inherited_mounts: InheritedMounts,
+pub struct CloneOptions {
+    pub node_cidr: Option<Ipv4Net>,
+    pub inherited_mounts: InheritedMounts,
     /// Mounts for all machines, each in place of an inherited one with the same path on the node.
-    pub(super) mounts: Vec<Mount>,
-    pub(super) keeps_expiry: bool,
+    pub mounts: Vec<Mount>,
+    pub keeps_expiry: bool,
 }
 
 impl CloneOptions {
     /// Returns the cluster of the snapshot without what only one cluster can have, and without requests that were meant for the source.
-    pub(super) fn cluster(&self, contents: &Contents, snapshot: &str, name: &str) -> DevCluster {
+    pub fn cluster(&self, contents: &Contents, snapshot: &str, name: &str) -> DevCluster {
         let mut spec = contents.cluster.clone();
         let DevClusterSpec {
             version,
@@ -92,13 +93,7 @@ impl CloneOptions {
     }
 
     /// Returns the pool of the clone that takes the workers of this pool of the snapshot.
-    pub(super) fn pool(
-        &self,
-        contents: &Contents,
-        old: &str,
-        spec: &NodePoolSpec,
-        cluster: &str,
-    ) -> NodePool {
+    pub fn pool(&self, contents: &Contents, old: &str, spec: &NodePoolSpec, cluster: &str) -> NodePool {
         let suffix = old.strip_prefix(&format!("{}-", contents.name)).unwrap_or(old);
         let mut spec = spec.clone();
         let NodePoolSpec {
@@ -146,7 +141,7 @@ impl CloneOptions {
     }
 
     /// Describes what the user could otherwise expect of the clone, and be wrong.
-    pub(super) fn notes(&self, contents: &Contents) -> Vec<String> {
+    pub fn notes(&self, contents: &Contents) -> Vec<String> {
         let (source, spec, mut notes) = (&contents.name, &contents.cluster, Vec::new());
         let machines = contents.pools.values().map(|pool| &pool.machine).chain([&spec.control_plane.machine]);
         let writable = machines
