@@ -31,14 +31,14 @@ macro_rules! conditions {
 
 conditions! {
     /// Summary: the object is in the desired state.
-    READY = "Ready" on [DevCluster, NodePool, ClusterSnapshot, DevMachine, HypervisorHost, KubernetesRelease],
+    READY = "Ready" on [DevCluster, NodePool, ClusterSnapshot, ClusterPool, ClusterClaim, DevMachine, HypervisorHost, KubernetesRelease],
     /// Summary: the upgrade or the restore is complete. For a dry run: the upgrade is planned, and the preflight checks
     /// found no errors.
     SUCCEEDED = "Succeeded" on [ClusterUpgrade, ClusterRestore],
     /// The operator is working on the object, or is waiting for something.
-    RECONCILING = "Reconciling" on [DevCluster, NodePool, ClusterUpgrade, ClusterSnapshot, ClusterRestore, DevMachine, HypervisorHost, KubernetesRelease],
+    RECONCILING = "Reconciling" on [DevCluster, NodePool, ClusterUpgrade, ClusterSnapshot, ClusterRestore, ClusterPool, ClusterClaim, DevMachine, HypervisorHost, KubernetesRelease],
     /// The operator cannot continue until the user changes something.
-    STALLED = "Stalled" on [DevCluster, NodePool, ClusterUpgrade, ClusterSnapshot, ClusterRestore, DevMachine, HypervisorHost, KubernetesRelease],
+    STALLED = "Stalled" on [DevCluster, NodePool, ClusterUpgrade, ClusterSnapshot, ClusterRestore, ClusterPool, ClusterClaim, DevMachine, HypervisorHost, KubernetesRelease],
     /// The upgrade can no longer be rolled back.
     POINT_OF_NO_RETURN_PASSED = "PointOfNoReturnPassed" on [ClusterUpgrade],
     /// The Kubernetes version of the cluster differs from `spec.version`.
@@ -157,6 +157,16 @@ reasons! {
     Restored => "To keep the older version, set spec.version to it. To upgrade again, create a ClusterUpgrade.",
     /// The restore failed. The message says whether the cluster was changed.
     RestoreFailed => "Correct the cause in the message, and create another ClusterRestore.",
+    /// The `ClusterPool` is creating, hibernating or waking members, or deleting those that it does not need.
+    PreparingMembers => "Wait. kubectl get devclusters --selector seedbed.dev/cluster-pool=NAME shows the progress of each member.",
+    /// An unclaimed member of the `ClusterPool` has failed. The pool keeps it for a while, and then replaces it.
+    MemberFailed => "Correct the error in the message, in the template or the snapshot of the pool. Until the member is replaced, you can inspect it like any other cluster.",
+    /// The `ClusterPool` in `spec.poolRef` does not exist.
+    ClusterPoolNotFound => "Create the ClusterPool, or delete this claim. kubectl seedbed pool list shows all pools.",
+    /// The `ClusterClaim` waits until its pool has a member for it.
+    WaitingForMember => "Wait, or correct the problem of the pool that the message names. To wait less, raise spec.size or spec.maxSize of the ClusterPool.",
+    /// The cluster of the `ClusterClaim` was deleted. A claim never gets a second one.
+    ClaimedClusterDeleted => "Delete the ClusterClaim, and create it again.",
     /// The object is being deleted.
     Deleting => "Wait. The message names what is not deleted yet.",
     /// The `DevMachine` of the last control plane node was deleted. The machine keeps running until a replacement has the cluster's data.
@@ -171,8 +181,8 @@ reasons! {
     SecretNotFound => "Create the Secret with that key, or change the reference.",
     /// The `DevCluster` in `spec.clusterRef` does not exist.
     ClusterNotFound => "Create the DevCluster, or delete this object.",
-    /// The machines of another object have the same names.
-    NameConflict => "Create the object with another name, or delete the resource with that name on the host if nobody needs it.",
+    /// The machines of another object have the same names, or the name of a Secret is taken.
+    NameConflict => "Create the object with another name, or delete the Secret or the resource on the host with that name if nobody needs it.",
     /// The cluster's `HypervisorHost` does not exist.
     HostNotFound => "Create the HypervisorHost, or change spec.hostRef.",
     /// The operator has chosen the host in `status.host`.

@@ -9,8 +9,8 @@ use kube::CustomResourceExt;
 macro_rules! with_kinds {
     ($callback:ident) => {
         $callback! {
-            DevCluster, NodePool, ClusterUpgrade, ClusterSnapshot, ClusterRestore, DevMachine, HypervisorHost,
-            KubernetesRelease
+            DevCluster, NodePool, ClusterUpgrade, ClusterSnapshot, ClusterRestore, ClusterPool, ClusterClaim,
+            DevMachine, HypervisorHost, KubernetesRelease
         }
     };
 }
@@ -51,6 +51,8 @@ impl Kind {
             Self::ClusterUpgrade => "clusterupgrade",
             Self::ClusterSnapshot => "clustersnapshot",
             Self::ClusterRestore => "clusterrestore",
+            Self::ClusterPool => "clusterpool",
+            Self::ClusterClaim => "clusterclaim",
             Self::DevMachine => "devmachine",
             Self::HypervisorHost => "hypervisorhost",
             Self::KubernetesRelease => "kubernetesrelease",
@@ -65,6 +67,8 @@ impl Kind {
             Self::ClusterUpgrade => "clusterupgrades",
             Self::ClusterSnapshot => "clustersnapshots",
             Self::ClusterRestore => "clusterrestores",
+            Self::ClusterPool => "clusterpools",
+            Self::ClusterClaim => "clusterclaims",
             Self::DevMachine => "devmachines",
             Self::HypervisorHost => "hypervisorhosts",
             Self::KubernetesRelease => "kubernetesreleases",
@@ -79,6 +83,8 @@ impl Kind {
             | Self::ClusterUpgrade
             | Self::ClusterSnapshot
             | Self::ClusterRestore
+            | Self::ClusterPool
+            | Self::ClusterClaim
             | Self::DevMachine => true,
             Self::HypervisorHost | Self::KubernetesRelease => false,
         }

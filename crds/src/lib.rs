@@ -11,6 +11,8 @@ mod addon;
 mod api_server;
 mod built_in_addon;
 mod cidr;
+mod cluster_claim;
+mod cluster_pool;
 mod cluster_restore;
 mod cluster_snapshot;
 mod cluster_upgrade;
@@ -44,6 +46,10 @@ mod version;
 pub use addon::Addon;
 pub use api_server::{AdmissionPlugins, ApiServer, Audit, EncryptionAtRest, OidcIssuer};
 pub use built_in_addon::BuiltInAddon;
+pub use cluster_claim::{ClaimCandidate, ClusterClaim, ClusterClaimSpec, ClusterClaimStatus};
+pub use cluster_pool::{
+    ClusterPool, ClusterPoolSpec, ClusterPoolStatus, ClusterTemplate, MemberFailures, NodePoolTemplate,
+};
 pub use cluster_restore::{
     ClusterRestore, ClusterRestoreSpec, ClusterRestoreStatus, ReservedCapacity, RestoreStage,
 };

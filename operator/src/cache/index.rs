@@ -81,6 +81,11 @@ pub fn pool_key(namespace: &str, name: &str) -> String {
     format!("pool/{namespace}/{name}")
 }
 
+/// Returns the key of the members and the claims of a `ClusterPool`.
+pub fn cluster_pool_key(namespace: &str, name: &str) -> String {
+    format!("clusterpool/{namespace}/{name}")
+}
+
 pub fn host_key(name: &str) -> String {
     format!("host/{name}")
 }

@@ -1,26 +1,28 @@
 //! Cached objects of all kinds that the operator watches.
 
+mod cluster_pools;
 pub mod index;
 pub mod live;
 mod relist;
 pub mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use index::{Index, NO_HOST, cluster_key, host_key, pool_key, release_key};
+use index::{Index, NO_HOST, cluster_key, cluster_pool_key, host_key, pool_key, release_key};
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Client, Resource, ResourceExt};
 use seedbed_crds::{
-    ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine, DevMachineSpec, HypervisorHost,
-    Kind, KubernetesRelease, LocalReference, NodePool,
+    ClusterClaim, ClusterPool, ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine,
+    DevMachineSpec, HypervisorHost, Kind, KubernetesRelease, LocalReference, NodePool,
 };
 use watch::SharedWatch;
 
 use crate::error::{ReconcileError, StepKind};
 use crate::health::Health;
 use crate::kube_ext::metadata;
-use crate::resources::{cluster, release, restore, snapshot, upgrade};
+use crate::resources::{cluster, member, release, restore, snapshot, upgrade};
 
 pub struct SharedWatches {
     pub clusters: SharedWatch<DevCluster>,
@@ -32,6 +34,8 @@ pub struct SharedWatches {
     pub upgrades: SharedWatch<ClusterUpgrade>,
     pub snapshots: SharedWatch<ClusterSnapshot>,
     pub restores: SharedWatch<ClusterRestore>,
+    pub cluster_pools: SharedWatch<ClusterPool>,
+    pub claims: SharedWatch<ClusterClaim>,
 }
 
 impl SharedWatches {
@@ -39,7 +43,9 @@ impl SharedWatches {
     pub fn new(client: &Client) -> (Self, impl Future<Output = ()> + Send + use<>) {
         let (clusters, watch_clusters) = SharedWatch::new(client, |cluster: &DevCluster| {
             let peers = cluster.peers().map(|(namespace, name)| cluster_key(namespace, name));
-            peers.chain([host_key(cluster.host().unwrap_or(NO_HOST))]).collect()
+            let pool =
+                member::pool(cluster).map(|pool| cluster_pool_key(&metadata::namespace(cluster), pool));
+            peers.chain([host_key(cluster.host().unwrap_or(NO_HOST))]).chain(pool).collect()
         });
         let (pools, watch_pools) = SharedWatch::new(client, |pool: &NodePool| {
             vec![cluster_key(&metadata::namespace(pool), &pool.spec.cluster_ref.name)]
@@ -56,6 +62,10 @@ impl SharedWatches {
         let (restores, watch_restores) = SharedWatch::new(client, |restore: &ClusterRestore| {
             vec![cluster_key(&metadata::namespace(restore), &restore.spec.cluster_ref.name)]
         });
+        let (cluster_pools, watch_cluster_pools) = SharedWatch::new(client, |_| Vec::new());
+        let (claims, watch_claims) = SharedWatch::new(client, |claim: &ClusterClaim| {
+            vec![cluster_pool_key(&metadata::namespace(claim), &claim.spec.pool_ref.name)]
+        });
         let run = async {
             futures::join!(
                 watch_clusters,
@@ -66,9 +76,25 @@ impl SharedWatches {
                 watch_upgrades,
                 watch_snapshots,
                 watch_restores,
+                watch_cluster_pools,
+                watch_claims,
             );
         };
-        (Self { clusters, pools, machines, hosts, releases, upgrades, snapshots, restores }, run)
+        (
+            Self {
+                clusters,
+                pools,
+                machines,
+                hosts,
+                releases,
+                upgrades,
+                snapshots,
+                restores,
+                cluster_pools,
+                claims,
+            },
+            run,
+        )
     }
 }
 
@@ -95,6 +121,9 @@ pub struct ObjectCaches {
     pub upgrades: Store<DeserializeGuard<ClusterUpgrade>>,
     pub snapshots: Store<DeserializeGuard<ClusterSnapshot>>,
     pub restores: Store<DeserializeGuard<ClusterRestore>>,
+    pub cluster_pools: Store<DeserializeGuard<ClusterPool>>,
+    pub claims: Store<DeserializeGuard<ClusterClaim>>,
+    pub claim_index: Index,
     pub snapshot_index: Index,
     pub restore_index: Index,
     pub cluster_index: Index,
@@ -117,6 +146,9 @@ impl ObjectCaches {
             upgrades: watches.upgrades.store(),
             snapshots: watches.snapshots.store(),
             restores: watches.restores.store(),
+            cluster_pools: watches.cluster_pools.store(),
+            claims: watches.claims.store(),
+            claim_index: watches.claims.index(),
             snapshot_index: watches.snapshots.index(),
             restore_index: watches.restores.index(),
             cluster_index: watches.clusters.index(),
@@ -155,6 +187,8 @@ impl ObjectCaches {
             (Kind::ClusterUpgrade, self.upgrades.wait_until_ready().await.is_ok()),
             (Kind::ClusterSnapshot, self.snapshots.wait_until_ready().await.is_ok()),
             (Kind::ClusterRestore, self.restores.wait_until_ready().await.is_ok()),
+            (Kind::ClusterPool, self.cluster_pools.wait_until_ready().await.is_ok()),
+            (Kind::ClusterClaim, self.claims.wait_until_ready().await.is_ok()),
         ];
         let mut all = true;
         for (kind, ready) in stores {
@@ -364,6 +398,13 @@ impl ObjectCaches {
             restore::stage(found).is_some() && restore::started_on(found) == cluster.metadata.uid.as_deref()
         })
     }
+}
+
+/// A cached object that is not copied.
+pub type Shared<K> = Arc<DeserializeGuard<K>>;
+
+pub fn readable<K>(objects: &[Shared<K>]) -> impl Iterator<Item = &K> + Clone {
+    objects.iter().filter_map(|object| object.0.as_ref().ok())
 }
 
 fn find<K>(store: &Store<DeserializeGuard<K>>, namespace: Option<&str>, name: &str) -> Option<K>

@@ -20,7 +20,7 @@ use crate::kube_ext::metadata;
 use crate::render::shared_endpoint;
 
 /// Key of the kubeconfig in its Secret, as in Cluster API.
-const KEY: &str = "value";
+pub(super) const KEY: &str = "value";
 
 impl ClusterState {
     /// Returns true if the kubeconfig Secret exists and can be used: with the current address of the API server, the

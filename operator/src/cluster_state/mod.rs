@@ -5,6 +5,7 @@
 pub mod access;
 pub mod allocations;
 pub mod argocd_secret;
+pub mod claim_secret;
 pub mod ingress_ca;
 mod json_config_map;
 pub mod kubeconfig;

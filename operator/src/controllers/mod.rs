@@ -2,6 +2,8 @@
 //! the status.
 
 mod argocd_registration;
+mod cluster_claim;
+mod cluster_pool;
 mod cluster_restore;
 mod cluster_snapshot;
 mod cluster_upgrade;
@@ -38,11 +40,23 @@ pub async fn run(services: Services, shutdown: impl Future<Output = ()> + Send +
         ctx.health.set_synced(kind.singular(), false);
     }
     let shutdown = shutdown.shared();
-    let [clusters, pools, upgrades, snapshots, restores, machines, hosts, releases] =
+    let [clusters, pools, upgrades, snapshots, restores, cluster_pools, claims, machines, hosts, releases] =
         Kind::ALL.map(|kind| Box::pin(run_controller_of(kind, &ctx, &watches, shutdown.clone())));
     let argocd = argocd_registration::run(&ctx, &watches, shutdown);
     let controllers = async {
-        futures::join!(clusters, pools, machines, hosts, releases, argocd, snapshots, restores, upgrades)
+        futures::join!(
+            clusters,
+            pools,
+            machines,
+            hosts,
+            releases,
+            argocd,
+            snapshots,
+            restores,
+            upgrades,
+            cluster_pools,
+            claims
+        )
     };
     let caches = async { futures::join!(run_watches, ctx.caches.run_sync(&ctx.health)) };
     // The watches never end by themselves. They are dropped after the controllers have stopped.
@@ -62,6 +76,8 @@ async fn run_controller_of(
         Kind::ClusterUpgrade => cluster_upgrade::run(ctx, watches, shutdown).await,
         Kind::ClusterSnapshot => cluster_snapshot::run(ctx, watches, shutdown).await,
         Kind::ClusterRestore => cluster_restore::run(ctx, watches, shutdown).await,
+        Kind::ClusterPool => cluster_pool::run(ctx, watches, shutdown).await,
+        Kind::ClusterClaim => cluster_claim::run(ctx, watches, shutdown).await,
         Kind::DevMachine => dev_machine::run(ctx, watches, shutdown).await,
         Kind::HypervisorHost => hypervisor_host::run(ctx, watches, shutdown).await,
         Kind::KubernetesRelease => kubernetes_release::run(ctx, watches, shutdown).await,

@@ -4,6 +4,7 @@ pub mod backoff;
 pub mod context;
 pub mod decision;
 pub mod delete;
+pub mod demand;
 pub mod disks;
 pub mod failure;
 pub mod file_contents;

@@ -13,6 +13,7 @@ use seedbed_hypervisor::{Hypervisor, HypervisorError};
 use seedbed_pki::ClusterPki;
 use seedbed_planner::decision::{RequeueHint, Wait};
 use seedbed_planner::names;
+use seedbed_planner::snapshot::clone::CloneOptions;
 use seedbed_planner::snapshot::restore::OwnSnapshot;
 use seedbed_planner::snapshot::{Contents, Member};
 
@@ -45,6 +46,52 @@ pub async fn get(
     found.map_err(|error| ReconcileError::api(format!("ClusterSnapshot {namespace}/{name}: get"), error))
 }
 
+fn not_found(name: &str) -> Wait {
+    Wait::stalled(Reason::SnapshotNotFound, format!("ClusterSnapshot \"{name}\" not found in this namespace"))
+}
+
+fn unusable(name: &str, why: &str) -> Wait {
+    Wait::stalled(Reason::SnapshotUnusable, format!("ClusterSnapshot {name}: {why}"))
+}
+
+/// Reads the Secret of the snapshot, or returns why it cannot be used.
+async fn stored(
+    snapshot: &ClusterSnapshot,
+    ctx: &ControllerContext,
+) -> Result<Result<(Contents, ClusterPki), Wait>, ReconcileError> {
+    let name = snapshot.name_any();
+    Ok(match (snapshot_secret::load(&ctx.client, snapshot).await, snapshot::progress(Some(snapshot))) {
+        (Ok(Some(stored)), _) => Ok(stored),
+        (Err(error), _) if error.is_permanent() && !error.is_newer_format() => {
+            Err(unusable(&name, &error.to_string()))
+        }
+        (Err(error), _) => return Err(error),
+        (Ok(None), OwnSnapshot::Stalled(why)) => Err(unusable(&name, &why)),
+        (Ok(None), OwnSnapshot::Complete) => Err(unusable(&name, "its Secret no longer exists")),
+        (Ok(None), _) => {
+            let message = format!("waiting until ClusterSnapshot {name} is complete");
+            Err(Wait { requeue: RequeueHint::Soon, ..Wait::new(Reason::TakingSnapshot, message) })
+        }
+    })
+}
+
+/// Returns the contents of the snapshot with this name, or why no new clone can start from it.
+pub async fn contents_for_clones(
+    name: &str,
+    snapshot: Option<&ClusterSnapshot>,
+    ctx: &ControllerContext,
+) -> Result<Result<Contents, Wait>, ReconcileError> {
+    let Some(snapshot) = snapshot else { return Ok(Err(not_found(name))) };
+    if snapshot.metadata.deletion_timestamp.is_some() {
+        return Ok(Err(unusable(name, "it is being deleted")));
+    }
+    Ok(stored(snapshot, ctx).await?.and_then(|(contents, _)| {
+        let clone = CloneOptions::default().cluster(&contents, name, "");
+        contents.mismatch(&clone.spec, &contents.host).map_or(Ok(()), |why| Err(unusable(name, &why)))?;
+        Ok(contents)
+    }))
+}
+
 /// Loads the snapshot from which `user` creates machines of the cluster, or returns why it cannot.
 pub async fn load(
     name: &str,
@@ -52,33 +99,17 @@ pub async fn load(
     user: &(impl Resource + Sync),
     ctx: &ControllerContext,
 ) -> Result<Result<Source, Wait>, ReconcileError> {
-    let unusable = |why: &str| {
-        Ok(Err(Wait::stalled(Reason::SnapshotUnusable, format!("ClusterSnapshot {name}: {why}"))))
-    };
+    let unusable = |why: &str| Ok(Err(unusable(name, why)));
     let Some(snapshot) = get(&metadata::namespace(cluster), name, ctx).await? else {
-        let message = format!("ClusterSnapshot \"{name}\" not found in this namespace");
-        return Ok(Err(Wait::stalled(Reason::SnapshotNotFound, message)));
+        return Ok(Err(not_found(name)));
     };
     if !snapshot::is_available_to(&snapshot, user) {
         return unusable("it is being deleted");
     }
-    let (contents, keys) =
-        match (snapshot_secret::load(&ctx.client, &snapshot).await, snapshot::progress(Some(&snapshot))) {
-            (Ok(Some(stored)), _) => stored,
-            (Err(error), _) if error.is_permanent() && !error.is_newer_format() => {
-                return unusable(&error.to_string());
-            }
-            (Err(error), _) => return Err(error),
-            (Ok(None), OwnSnapshot::Stalled(why)) => return unusable(&why),
-            (Ok(None), OwnSnapshot::Complete) => return unusable("its Secret no longer exists"),
-            (Ok(None), _) => {
-                let message = format!("waiting until ClusterSnapshot {name} is complete");
-                return Ok(Err(Wait {
-                    requeue: RequeueHint::Soon,
-                    ..Wait::new(Reason::TakingSnapshot, message)
-                }));
-            }
-        };
+    let (contents, keys) = match stored(&snapshot, ctx).await? {
+        Ok(stored) => stored,
+        Err(wait) => return Ok(Err(wait)),
+    };
     let Some(host) = ctx.caches.host_of(cluster) else {
         return Ok(Err(Wait::stalled(Reason::HostNotFound, missing_host(cluster))));
     };

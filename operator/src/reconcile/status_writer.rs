@@ -7,7 +7,7 @@ use std::time::Duration;
 use kube::core::object::HasStatus;
 use kube::{Api, Resource};
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{ClusterUpgrade, Condition, DevCluster, DevMachine, NodePool};
+use seedbed_crds::{ClusterClaim, ClusterPool, ClusterUpgrade, Condition, DevCluster, DevMachine, NodePool};
 use seedbed_planner::conditions::is_summary;
 use seedbed_planner::decision::Wait;
 use serde::Serialize;
@@ -52,6 +52,20 @@ impl ThrottledStatus for NodePool {
 impl ThrottledStatus for ClusterUpgrade {
     fn is_urgent(old: &Self::Status, new: &Self::Status) -> bool {
         old.transitions != new.transitions || summary_of(&old.conditions) != summary_of(&new.conditions)
+    }
+}
+
+impl ThrottledStatus for ClusterPool {
+    fn is_urgent(old: &Self::Status, new: &Self::Status) -> bool {
+        (old.created, &old.failures) != (new.created, &new.failures)
+            || summary_of(&old.conditions) != summary_of(&new.conditions)
+    }
+}
+
+impl ThrottledStatus for ClusterClaim {
+    fn is_urgent(old: &Self::Status, new: &Self::Status) -> bool {
+        (&old.cluster, &old.kubeconfig_secret) != (&new.cluster, &new.kubeconfig_secret)
+            || summary_of(&old.conditions) != summary_of(&new.conditions)
     }
 }
 
@@ -221,6 +235,8 @@ fn event_type(condition: &Condition) -> EventType {
         Reason::EtcdQuorumLost,
         Reason::EtcdRecoveryFailed,
         Reason::MachineLost,
+        Reason::MemberFailed,
+        Reason::ClaimedClusterDeleted,
         Reason::HostNotFound,
         Reason::HostOperationFailed,
         Reason::HostRefusesCluster,

@@ -83,14 +83,29 @@ impl WriteTracker {
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + Debug,
     {
+        self.patch(client, object, json!({"metadata": {"annotations": annotations}}), "change annotations")
+            .await
+            .map(drop)
+    }
+
+    /// Applies a merge patch to this version of the object, and fails with a conflict if there is a newer one. `operation` is for errors.
+    pub async fn patch<K>(
+        &self,
+        client: &Client,
+        object: &K,
+        mut patch: Value,
+        operation: &str,
+    ) -> Result<K, ReconcileError>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + Debug,
+    {
         let api = Api::<K>::namespaced(client.clone(), &metadata::namespace(object));
-        let patch =
-            json!({"metadata": {"resourceVersion": object.resource_version(), "annotations": annotations}});
+        patch["metadata"]["resourceVersion"] = json!(object.resource_version());
         let written = api.patch(&object.name_any(), &PatchParams::default(), &Patch::Merge(&patch)).await;
-        let written = written
-            .map_err(|e| ReconcileError::api(format!("{}: change annotations", describe(object)), e))?;
+        let written =
+            written.map_err(|e| ReconcileError::api(format!("{}: {operation}", describe(object)), e))?;
         self.record_write(&written);
-        Ok(())
+        Ok(written)
     }
 
     fn record(&self, object: &impl Resource, version: u64) {

@@ -6,13 +6,13 @@ use std::fmt::Debug;
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
-    ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine, HypervisorHost,
+    ClusterClaim, ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine, HypervisorHost,
     KubernetesRelease,
 };
 
 use crate::resources::cluster::hibernation_stage;
 use crate::resources::conditions::HasConditions;
-use crate::resources::{restore, snapshot, upgrade};
+use crate::resources::{member, restore, snapshot, upgrade};
 
 /// Returns the values that machines and pools depend on.
 pub fn of_cluster(cluster: &DevCluster) -> impl Debug + use<> {
@@ -26,6 +26,32 @@ pub fn of_cluster(cluster: &DevCluster) -> impl Debug + use<> {
         status.and_then(|s| s.applied_settings.as_deref()).map(seedbed_planner::settings::id),
         hibernation_stage(cluster),
         cluster.condition(condition::READY).is_some_and(|c| c.reason == Reason::RecoveringEtcd.as_str()),
+    )
+}
+
+/// Returns the values that `ClusterPool` objects depend on: the state of a member, and what any cluster needs of its host.
+pub fn of_tenant(cluster: &DevCluster) -> impl Debug + use<> {
+    let state =
+        |type_| cluster.condition(type_).map(|c| (c.status.clone(), c.reason.clone(), c.observed_generation));
+    let metadata = &cluster.metadata;
+    (
+        (
+            cluster.uid(),
+            metadata.generation,
+            metadata.deletion_timestamp.clone(),
+            metadata.owner_references.clone(),
+        ),
+        [condition::READY, condition::STALLED, condition::ADDONS_READY].map(state),
+        (member::is_prepared(cluster), hibernation_stage(cluster)),
+    )
+}
+
+/// Returns the values that the pool of a claim and its other claims depend on.
+pub fn of_claim(claim: &ClusterClaim) -> impl Debug + use<> {
+    (
+        claim.uid(),
+        claim.metadata.deletion_timestamp.clone(),
+        claim.status.as_ref().is_some_and(|s| s.cluster.is_some()),
     )
 }
 

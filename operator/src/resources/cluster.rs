@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use seedbed_crds::conditions::condition;
+use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{ClusterPowerState, ClusterSettings, DevCluster, HibernationStage, LocalReference};
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::names::WOKEN_ANNOTATION;
@@ -68,6 +68,16 @@ pub fn hibernation_stage(cluster: &DevCluster) -> Option<HibernationStage> {
 /// Returns true if the cluster's machines hold no memory.
 pub fn is_hibernated(cluster: &DevCluster) -> bool {
     hibernation_stage(cluster) == Some(HibernationStage::Hibernated)
+}
+
+/// Returns true if the cluster is hibernated, and about to get its memory back.
+pub fn is_waking(cluster: &DevCluster) -> bool {
+    let is_told_to =
+        cluster.spec.power_state != Some(ClusterPowerState::Hibernated) && cluster.spec.hibernation.is_none();
+    let waits = cluster
+        .condition(condition::READY)
+        .is_some_and(|ready| ready.reason == Reason::InsufficientCapacity.as_str());
+    is_hibernated(cluster) && (is_told_to || waits)
 }
 
 /// Evaluates the cluster's schedules. The error names the field that is invalid.

@@ -6,6 +6,7 @@ pub mod component_error;
 pub mod conditions;
 pub mod deletion;
 pub mod machine;
+pub mod member;
 pub mod release;
 pub mod restore;
 pub mod snapshot;

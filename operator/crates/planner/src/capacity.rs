@@ -86,11 +86,18 @@ impl<'a> Usage<'a> {
             usage.add(*claim);
         }
         for claim in waiting {
-            if usage.shortage(*claim).is_none() {
-                usage.add(*claim);
-            }
+            usage.try_add(*claim);
         }
         usage
+    }
+
+    /// Counts the claim if it fits, and returns whether it does.
+    pub fn try_add(&mut self, claim: Claim<'a>) -> bool {
+        let fits = self.shortage(claim).is_none();
+        if fits {
+            self.add(claim);
+        }
+        fits
     }
 
     fn add(&mut self, claim: Claim<'a>) {

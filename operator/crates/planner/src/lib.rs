@@ -8,6 +8,8 @@ pub mod addons;
 pub mod allocation;
 pub mod capacity;
 pub mod cluster;
+pub mod cluster_claim;
+pub mod cluster_pool;
 pub mod conditions;
 pub mod control_plane;
 pub mod decision;
@@ -52,6 +54,8 @@ pub fn all_effects() -> Vec<(&'static str, &'static str)> {
         names::<upgrade::Effect>(),
         names::<snapshot::take::Effect>(),
         names::<snapshot::restore::Effect>(),
+        names::<cluster_pool::Effect>(),
+        names::<cluster_claim::Effect>(),
     ]
     .concat()
 }

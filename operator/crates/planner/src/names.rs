@@ -10,6 +10,10 @@ pub const CLUSTER_LABEL: &str = "seedbed.dev/cluster";
 /// cluster is deleted with `--cascade=orphan`.
 pub const CLUSTER_UID_LABEL: &str = "seedbed.dev/cluster-uid";
 pub const POOL_LABEL: &str = "seedbed.dev/pool";
+/// Label with the name of the `ClusterPool`, on its members. They keep it when they are claimed.
+pub const CLUSTER_POOL_LABEL: &str = "seedbed.dev/cluster-pool";
+/// Label with the name of the `ClusterClaim`, on its cluster.
+pub const CLAIM_LABEL: &str = "seedbed.dev/claim";
 pub const ROLE_LABEL: &str = "seedbed.dev/role";
 /// Label with the name of the host, on allocations.
 pub const HOST_LABEL: &str = "seedbed.dev/host";
@@ -54,6 +58,14 @@ pub const RESULT_ANNOTATION: &str = "seedbed.dev/result";
 pub const SUCCEEDED: &str = "Succeeded";
 /// Annotation of a machine with the generation of the cluster's spec at which a restore created it.
 pub const RESTORED_ANNOTATION: &str = "seedbed.dev/restored-at-generation";
+/// Annotation of a pool's member that identifies the template or the snapshot from which it was created.
+pub const REVISION_ANNOTATION: &str = "seedbed.dev/pool-revision";
+/// Annotation of a member with its number among all members that the pool has created.
+pub const SEQUENCE_ANNOTATION: &str = "seedbed.dev/pool-sequence";
+/// Annotation of a member with the time at which it was first Ready with its workers and add-ons.
+pub const PREPARED_ANNOTATION: &str = "seedbed.dev/prepared-at";
+/// Annotation of a member with the time at which it was bound to its claim.
+pub const CLAIMED_ANNOTATION: &str = "seedbed.dev/claimed-at";
 /// Finalizer of every object whose deletion requires a clean-up on a host.
 pub const FINALIZER: &str = "seedbed.dev/cleanup";
 
@@ -244,6 +256,16 @@ pub fn snapshot_before(operation: &str, operation_uid: &str) -> String {
 /// Returns the name of the final snapshot for which the cluster or the machine with this UID is the first to wait.
 pub fn final_snapshot(cluster: &str, uid: &str) -> String {
     format!("{cluster}-final-{}", &digest(&[uid])[..8])
+}
+
+/// Returns the name of the member with this number. A pool that is created again with its name gives its members other names.
+pub fn pool_member(pool: &str, pool_uid: &str, sequence: i64) -> String {
+    format!("{pool}-{}", &digest(&[pool_uid, &sequence.to_string()])[..5])
+}
+
+/// Returns the name of the Secret with the kubeconfig of a claim.
+pub fn claim_secret(claim: &str) -> String {
+    format!("{claim}-claim-kubeconfig")
 }
 
 /// Returns the command that restores a snapshot.

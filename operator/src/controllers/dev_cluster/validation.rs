@@ -12,13 +12,12 @@ use seedbed_planner::placement::admits_namespace;
 use seedbed_planner::{ipam, names};
 
 use super::network::used_cidrs;
-use super::placement;
 use super::scope::ClusterScope;
 use crate::cache::ObjectCaches;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
-use crate::reconcile::ControllerContext;
 use crate::reconcile::file_contents::Files;
+use crate::reconcile::{ControllerContext, demand};
 use crate::render::ClusterConfig;
 use crate::resources::cluster::{evaluate_schedules, is_initialized};
 use crate::resources::{release, timing_profile};
@@ -156,7 +155,8 @@ async fn refusal(
     if is_initialized(cluster, None) {
         return Ok(None);
     }
-    let labels = placement::namespace_labels(cluster, std::slice::from_ref(host), ctx).await?;
+    let labels =
+        demand::namespace_labels(&metadata::namespace(cluster), std::slice::from_ref(host), ctx).await?;
     let cause = if !admits_namespace(&host.spec, &labels) {
         format!(
             "its namespaceSelector does not match the labels of namespace {}",

@@ -3,17 +3,13 @@
 //! The choice is written to `status.host` before anything is created for it. That write fails if the cluster has changed, so a
 //! cluster gets one host even if a request of an earlier operator arrives late.
 
-mod demand;
-
 use std::time::Duration;
 
-use demand::Objects;
-use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 use kube::runtime::controller::Action;
 use seedbed_crds::{DevCluster, HypervisorHost};
 use seedbed_planner::names;
-use seedbed_planner::placement::{Labels, Placement};
+use seedbed_planner::placement::Placement;
 
 use super::{predecessor, status};
 use crate::cluster_state::allocations;
@@ -21,6 +17,7 @@ use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::decision::RETRY_INTERVAL;
+use crate::reconcile::demand::{Objects, namespace_labels};
 use crate::resources::snapshot;
 use crate::runtime::jitter;
 
@@ -82,28 +79,13 @@ async fn used_host(cluster: &DevCluster, ctx: &ControllerContext) -> Result<Opti
     Ok(allocations.and_then(|found| found.labels?.remove(names::HOST_LABEL)))
 }
 
-/// Reads the labels of the cluster's namespace, if one of the hosts asks for them.
-pub async fn namespace_labels(
-    cluster: &DevCluster,
-    hosts: &[HypervisorHost],
-    ctx: &ControllerContext,
-) -> Result<Labels, ReconcileError> {
-    if hosts.iter().all(|host| host.spec.namespace_selector.is_none()) {
-        return Ok(Labels::new());
-    }
-    let name = metadata::namespace(cluster);
-    let found = Api::<Namespace>::all(ctx.client.clone()).get_metadata(&name).await;
-    let found = found.map_err(|error| ReconcileError::api(format!("Namespace {name}: get"), error))?;
-    Ok(found.metadata.labels.unwrap_or_default())
-}
-
 /// Chooses a host and reserves its room, or returns how long to wait for the cluster's pools.
 async fn choose(
     cluster: &DevCluster,
     ctx: &ControllerContext,
 ) -> Result<Result<Placement, Duration>, ReconcileError> {
     let hosts = ctx.caches.all_hosts();
-    let namespace_labels = &namespace_labels(cluster, &hosts, ctx).await?;
+    let namespace_labels = &namespace_labels(&metadata::namespace(cluster), &hosts, ctx).await?;
     // Otherwise, two clusters could count on the same memory.
     let pending = ctx.placements.lock();
     let (uid, now) = (metadata::uid(cluster), ctx.clock.elapsed());

@@ -1,0 +1,270 @@
+//! Decides which members a `ClusterPool` creates, hibernates, wakes and deletes.
+
+pub mod room;
+pub mod source;
+
+use jiff::{SignedDuration, Timestamp};
+use seedbed_crds::MemberFailures;
+use seedbed_crds::conditions::Reason;
+
+use crate::conditions::ReadySummary;
+use crate::decision::Wait;
+use crate::message::count;
+
+/// How many members start at a time. More would take the CPUs from the clusters that are in use.
+const MAX_STARTING: usize = 3;
+
+const FIRST_BACKOFF: SignedDuration = SignedDuration::from_mins(1);
+const MAX_BACKOFF: SignedDuration = SignedDuration::from_mins(30);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum State {
+    /// It has not been Ready yet.
+    Starting,
+    /// It does not have the `NodePool` with this name yet.
+    MissesNodePool(String),
+    /// It is Ready for the first time, which is not recorded yet.
+    Started,
+    Ready,
+    Hibernating,
+    Hibernated,
+    /// It has been Ready, and should become so again.
+    Waking,
+    Failed {
+        since: Timestamp,
+        message: String,
+    },
+}
+
+impl State {
+    pub fn is_available(&self) -> bool {
+        matches!(self, Self::Ready | Self::Hibernated)
+    }
+
+    pub fn is_failed(&self) -> bool {
+        matches!(self, Self::Failed { .. })
+    }
+
+    fn is_asleep(&self) -> bool {
+        matches!(self, Self::Hibernating | Self::Hibernated)
+    }
+
+    /// Returns how much the pool loses by deleting the member.
+    fn worth(&self) -> u8 {
+        match self {
+            Self::Failed { .. } => 0,
+            Self::Starting | Self::MissesNodePool(_) => 1,
+            Self::Hibernating | Self::Hibernated | Self::Waking => 2,
+            Self::Started | Self::Ready => 3,
+        }
+    }
+}
+
+/// An unclaimed member that is not being deleted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Member {
+    pub name: String,
+    pub state: State,
+    /// Whether it comes from the current template or snapshot.
+    pub is_current: bool,
+    /// Whether its `spec.powerState` is `Hibernated`. Otherwise, only a schedule makes it hibernate.
+    pub is_told_to_hibernate: bool,
+    pub room: room::Standing,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PoolObservation {
+    pub size: usize,
+    pub running: Option<usize>,
+    pub max_size: Option<usize>,
+    /// The oldest first.
+    pub members: Vec<Member>,
+    /// The claimed members that are not being deleted.
+    pub claimed: usize,
+    pub deleting: usize,
+    pub waiting_claims: usize,
+    /// The name and the host of the next member, or why the pool cannot create one.
+    pub next: Result<NewMember, Obstacle>,
+    pub failures: Option<MemberFailures>,
+    pub now: Timestamp,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewMember {
+    pub name: String,
+    pub sequence: i64,
+    pub host: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The snapshot cannot be used.
+    Source(Wait),
+    /// No host has room. The text says why for each.
+    NoHost(String),
+}
+
+/// Why a member is deleted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Removal {
+    Outdated,
+    /// Another cluster needs its memory or its disk space.
+    Displaced,
+    Failed(String),
+    Surplus,
+}
+
+impl Removal {
+    pub fn describe(&self) -> String {
+        match self {
+            Self::Outdated => "the template or the snapshot has changed".to_owned(),
+            Self::Displaced => "other clusters need its memory or its disk space".to_owned(),
+            Self::Failed(message) => format!("it has failed: {message}"),
+            Self::Surplus => "the pool has more members than it needs".to_owned(),
+        }
+    }
+}
+
+crate::effect::effects! {
+    pub enum Effect of "ClusterPool" {
+        CreateMember(NewMember) => "creating a member",
+        /// The names of the member and of the `NodePool`.
+        CreateNodePool(String, String) => "creating a NodePool of a member",
+        MarkPrepared(String) => "recording that a member can be claimed",
+        HibernateMember(String) => "hibernating a member",
+        WakeMember(String) => "waking a member",
+        DeleteMember(String, Removal) => "deleting a member",
+    }
+}
+
+impl PoolObservation {
+    /// Returns how many unclaimed members the pool should have.
+    fn desired(&self) -> usize {
+        let limit = self.max_size.map_or(usize::MAX, |limit| limit.saturating_sub(self.claimed));
+        self.size.saturating_add(self.waiting_claims).min(limit)
+    }
+
+    pub fn count(&self, matches: impl Fn(&State) -> bool) -> usize {
+        self.members.iter().filter(|member| matches(&member.state)).count()
+    }
+
+    /// Returns when a member that has failed at this time is replaced. Until then, a user can inspect it, and it can recover.
+    fn replacement_time(&self, failed: Timestamp) -> Timestamp {
+        let doublings = self.failures.as_ref().map_or(0, |failures| failures.count).min(5);
+        let backoff = (FIRST_BACKOFF * (1 << doublings)).min(MAX_BACKOFF);
+        failed.checked_add(backoff).unwrap_or(Timestamp::MAX)
+    }
+}
+
+pub fn decide(observed: &PoolObservation) -> Option<Effect> {
+    remove(observed).or_else(|| prepare(observed)).or_else(|| rest(observed)).or_else(|| refill(observed))
+}
+
+fn remove(observed: &PoolObservation) -> Option<Effect> {
+    let delete = |member: &Member, why| Effect::DeleteMember(member.name.clone(), why);
+    let useless = observed.members.iter().find_map(|member| match &member.state {
+        _ if !member.is_current => Some(delete(member, Removal::Outdated)),
+        _ if member.room == room::Standing::Displaced => Some(delete(member, Removal::Displaced)),
+        State::Failed { since, message } if observed.replacement_time(*since) <= observed.now => {
+            Some(delete(member, Removal::Failed(message.clone())))
+        }
+        _ => None,
+    });
+    useless.or_else(|| {
+        let least = observed.members.iter().rev().min_by_key(|member| member.state.worth())?;
+        (observed.members.len() > observed.desired()).then(|| delete(least, Removal::Surplus))
+    })
+}
+
+fn prepare(observed: &PoolObservation) -> Option<Effect> {
+    observed.members.iter().find_map(|member| match &member.state {
+        State::MissesNodePool(pool) => Some(Effect::CreateNodePool(member.name.clone(), pool.clone())),
+        State::Started => Some(Effect::MarkPrepared(member.name.clone())),
+        _ => None,
+    })
+}
+
+/// Keeps `running` members awake. It leaves them alone while claims wait, because neither a member that shuts down nor one that
+/// wakes can be claimed.
+fn rest(observed: &PoolObservation) -> Option<Effect> {
+    if observed.waiting_claims > 0 {
+        return None;
+    }
+    let is_awake = |member: &&Member| {
+        !member.is_told_to_hibernate
+            && (member.state.is_asleep() || matches!(member.state, State::Ready | State::Waking))
+    };
+    let (awake, running) = (observed.members.iter().filter(is_awake), observed.running.unwrap_or(usize::MAX));
+    if awake.clone().count() > running {
+        let last = awake.rev().min_by_key(|member| member.state.worth())?;
+        return Some(Effect::HibernateMember(last.name.clone()));
+    }
+    let can_wake = |member: &&Member| {
+        member.is_told_to_hibernate
+            && member.state == State::Hibernated
+            && member.room == room::Standing::Fits
+    };
+    let first = observed.members.iter().find(can_wake)?;
+    (awake.count() < running && can_start_more(observed)).then(|| Effect::WakeMember(first.name.clone()))
+}
+
+/// Failed members count, so that a broken template is tried only a few times in each backoff.
+fn can_start_more(observed: &PoolObservation) -> bool {
+    observed.count(|state| *state != State::Ready && !state.is_asleep()) < MAX_STARTING
+}
+
+fn refill(observed: &PoolObservation) -> Option<Effect> {
+    let all = observed.members.len() + observed.claimed + observed.deleting;
+    let is_needed =
+        observed.members.len() < observed.desired() && observed.max_size.is_none_or(|limit| all < limit);
+    let next = observed.next.as_ref().ok().filter(|_| is_needed && can_start_more(observed))?;
+    Some(Effect::CreateMember(next.clone()))
+}
+
+pub fn summarize(observed: &PoolObservation) -> ReadySummary {
+    let (available, desired) = (observed.count(State::is_available), observed.desired());
+    let progress = format!("{available} of {} can be claimed", count(desired, "member"));
+    let failure = observed.members.iter().filter(|member| member.is_current).find_map(|member| match &member
+        .state
+    {
+        State::Failed { since, message } => Some((&member.name, observed.replacement_time(*since), message)),
+        _ => None,
+    });
+    let is_settled = available == observed.members.len()
+        && observed.members.iter().all(|member| member.is_current)
+        && decide(observed).is_none();
+    match (&observed.next, failure) {
+        (Err(Obstacle::Source(wait)), _) => wait.into(),
+        (_, Some((name, time, message))) => ReadySummary::Stalled(
+            Reason::MemberFailed,
+            format!("{progress}; DevCluster {name} has failed, and is replaced at {time}: {message}"),
+        ),
+        _ if is_settled && available == desired => ReadySummary::Ready,
+        (Err(Obstacle::NoHost(why)), _) if is_settled => ReadySummary::Degraded(
+            Reason::NoHostAvailable,
+            format!("{progress}, and no further one fits: {why}"),
+        ),
+        _ => {
+            let last = observed
+                .failures
+                .as_ref()
+                .map(|failures| format!("; an earlier member has failed: {}", failures.message));
+            ReadySummary::Progressing(Reason::PreparingMembers, progress + &last.unwrap_or_default())
+        }
+    }
+}
+
+/// Returns what the status stores about failures once the effect is executed.
+pub fn failures_after(effect: &Effect, before: Option<MemberFailures>) -> Option<MemberFailures> {
+    match effect {
+        Effect::MarkPrepared(_) => None,
+        Effect::DeleteMember(_, Removal::Failed(message)) => Some(MemberFailures {
+            count: before.map_or(0, |failures| failures.count).saturating_add(1),
+            message: message.clone(),
+        }),
+        _ => before,
+    }
+}
+
+#[cfg(test)]
+mod tests;

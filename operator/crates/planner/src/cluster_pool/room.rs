@@ -1,0 +1,134 @@
+//! Decides which unclaimed members of all pools have room on their hosts.
+//!
+//! Members get only what all other clusters leave. Pools take turns in getting it, and a pool with waiting claims gets as many turns
+//! ahead. The same order decides whether a member is created and whether it is deleted, so no member is created only to be displaced.
+
+use crate::capacity::{Claim, ResourceRequest, Usage};
+use crate::placement::Host;
+
+/// An unclaimed member that is not being deleted.
+#[derive(Debug, Clone, Copy)]
+pub struct Tenant<'a> {
+    pub host: &'a str,
+    /// What it needs while it runs.
+    pub claim: Claim<'a>,
+    pub holds_memory: bool,
+    /// See [`turn`].
+    pub turn: i64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Standing {
+    Fits,
+    /// It hibernates, and the host does not have the memory to wake it.
+    FitsAsleep,
+    Displaced,
+}
+
+/// Returns the turn of a member whose pool has so many older members.
+pub fn turn(older_members: usize, waiting_claims: usize) -> i64 {
+    let signed = |number| i64::try_from(number).unwrap_or(i64::MAX);
+    signed(older_members) - signed(waiting_claims)
+}
+
+/// Adds the tenants to the usage of the hosts, which has all other clusters. Of two with the same turn, the earlier in the list is first.
+/// A tenant of a host that is not Ready keeps its place.
+pub fn admit<'a>(hosts: &mut [Host<'a>], tenants: &[Tenant<'a>]) -> Vec<Standing> {
+    let mut order: Vec<_> = tenants.iter().enumerate().collect();
+    order.sort_by_key(|(_, tenant)| tenant.turn);
+    let mut admitted: Vec<_> = order
+        .into_iter()
+        .map(|(index, tenant)| {
+            let memory_bytes = if tenant.holds_memory { tenant.claim.request.memory_bytes } else { 0 };
+            let claim =
+                Claim { request: ResourceRequest { memory_bytes, ..tenant.claim.request }, ..tenant.claim };
+            (index, usage(hosts, tenant.host).is_none_or(|usage| usage.try_add(claim)))
+        })
+        .collect();
+    admitted.sort_unstable();
+    let standing = |((_, is_admitted), tenant): ((usize, bool), &Tenant<'a>)| {
+        let Claim { namespace, request } = tenant.claim;
+        let can_wake = usage(hosts, tenant.host)
+            .is_some_and(|usage| usage.memory_left(namespace) >= request.memory_bytes);
+        match (is_admitted, tenant.holds_memory || can_wake) {
+            (false, _) => Standing::Displaced,
+            (true, true) => Standing::Fits,
+            (true, false) => Standing::FitsAsleep,
+        }
+    };
+    admitted.into_iter().zip(tenants).map(standing).collect()
+}
+
+pub fn usage<'a, 'b>(hosts: &'b mut [Host<'a>], name: &str) -> Option<&'b mut Usage<'a>> {
+    hosts.iter_mut().find(|host| host.name == name)?.usage.as_mut()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::Standing::{Displaced, Fits, FitsAsleep};
+    use super::*;
+    use crate::capacity::HostCapacity;
+    use crate::placement::Labels;
+
+    fn claim(memory_bytes: u64) -> Claim<'static> {
+        Claim { namespace: "default", request: ResourceRequest { memory_bytes, disk_bytes: 1 } }
+    }
+
+    /// Admits members of 4 bytes, each with its turn and whether it runs, to a host of 12 on which other clusters want so much.
+    fn standings(others: u64, members: &[(i64, bool)]) -> Vec<Standing> {
+        let capacity = HostCapacity {
+            memory_bytes: 12,
+            reserved_memory_bytes: 0,
+            memory_percent: 100,
+            disk_bytes: 100,
+            disk_percent: 100,
+            namespace_memory_bytes: None,
+        };
+        let (labels, spec) = (Labels::new(), serde_json::from_value(json!({})).unwrap());
+        let usage = Some(Usage::new(capacity, &[], &[claim(others)]));
+        let host = Host {
+            name: "a",
+            labels: &labels,
+            spec: &spec,
+            emulates_processors: false,
+            usage,
+            node_cidrs: Vec::new(),
+        };
+        let tenant =
+            |&(turn, holds_memory): &(i64, bool)| Tenant { host: "a", claim: claim(4), holds_memory, turn };
+        admit(&mut [host], &members.iter().map(tenant).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn other_clusters_displace_the_youngest_members() {
+        let members = [(0, true), (1, true), (2, true)];
+        assert_eq!(standings(0, &members), [Fits, Fits, Fits]);
+        assert_eq!(standings(5, &members), [Fits, Displaced, Displaced]);
+    }
+
+    #[test]
+    fn cluster_that_never_fits_displaces_nobody() {
+        assert_eq!(standings(13, &[(0, true), (1, true)]), [Fits, Fits]);
+    }
+
+    #[test]
+    fn pools_take_turns() {
+        assert_eq!(
+            standings(0, &[(0, true), (1, true), (2, true), (0, true)]),
+            [Fits, Fits, Displaced, Fits]
+        );
+    }
+
+    #[test]
+    fn member_for_a_waiting_claim_comes_first() {
+        assert_eq!(standings(8, &[(turn(0, 0), true), (turn(0, 1), true)]), [Displaced, Fits]);
+    }
+
+    #[test]
+    fn hibernated_member_needs_no_memory() {
+        assert_eq!(standings(8, &[(0, false), (1, true)]), [FitsAsleep, Fits]);
+        assert_eq!(standings(4, &[(0, false), (1, true)]), [Fits, Fits]);
+    }
+}

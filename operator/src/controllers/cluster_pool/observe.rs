@@ -1,0 +1,53 @@
+//! Fills in the observation of a pool.
+
+use kube::ResourceExt;
+use seedbed_planner::cluster_pool::room::Standing;
+use seedbed_planner::cluster_pool::{Member, NewMember, Obstacle, PoolObservation};
+use seedbed_planner::names;
+
+use super::scope::Scope;
+use super::{member_state, room};
+use crate::cache::readable;
+use crate::error::ReconcileError;
+use crate::kube_ext::metadata;
+use crate::reconcile::ControllerContext;
+use crate::resources::member;
+
+pub async fn observe(scope: &Scope, ctx: &ControllerContext) -> Result<PoolObservation, ReconcileError> {
+    let (pool, now) = (&scope.pool, ctx.clock.now());
+    let (name, source) = (metadata::name(pool), scope.source.as_ref());
+    let claims = ctx.caches.claims_of(&metadata::namespace(pool), &name);
+    let waiting_claims = member::queue(readable(&claims), scope.members()).len();
+    let sequence = scope.created().saturating_add(1);
+    let next_name = names::pool_member(&name, &metadata::uid(pool), sequence);
+    let room = room::observe(scope, &next_name, waiting_claims, ctx).await?;
+    let members = scope.unclaimed().into_iter().map(|found| Member {
+        name: found.name_any(),
+        state: member_state::of(found, source.ok(), &ctx.caches, now),
+        is_current: member::is_current(found, &scope.revision),
+        is_told_to_hibernate: member::is_told_to_hibernate(found),
+        room: room.standings.get(&metadata::uid(found)).copied().unwrap_or(Standing::Fits),
+    });
+    let (deleting, remaining): (Vec<_>, Vec<_>) =
+        scope.members().partition(|found| found.metadata.deletion_timestamp.is_some());
+    let count = |number: i32| usize::try_from(number).unwrap_or(0);
+    let status = pool.status.as_ref().filter(|status| status.observed_generation == pool.metadata.generation);
+    Ok(PoolObservation {
+        size: count(pool.spec.size),
+        running: pool.spec.running.map(count),
+        max_size: pool.spec.max_size.map(count),
+        members: members.collect(),
+        claimed: remaining.into_iter().filter_map(member::claim_uid).count(),
+        deleting: deleting.len(),
+        waiting_claims,
+        next: match source {
+            Ok(_) => room
+                .next_host
+                .map(|host| NewMember { name: next_name, sequence, host })
+                .map_err(Obstacle::NoHost),
+            Err(wait) => Err(Obstacle::Source(wait.clone())),
+        },
+        failures: status.and_then(|status| status.failures.clone()),
+        now,
+    })
+}

@@ -1,0 +1,168 @@
+//! Finds out which members of a pool have room on their hosts, and where the next one has.
+
+use std::collections::BTreeMap;
+
+use kube::ResourceExt;
+use seedbed_crds::conditions::{Reason, condition};
+use seedbed_crds::{DevCluster, MachineResources, MachineSize};
+use seedbed_planner::capacity::{Claim, ResourceRequest};
+use seedbed_planner::cluster_pool::room::{self, Standing, Tenant};
+use seedbed_planner::cluster_pool::source::Source;
+use seedbed_planner::placement::{self, Host, Labels, NewCluster};
+
+use super::scope::Scope;
+use crate::cache::{ObjectCaches, readable};
+use crate::error::ReconcileError;
+use crate::hosts::capacity::resource_request;
+use crate::kube_ext::metadata;
+use crate::reconcile::ControllerContext;
+use crate::reconcile::demand::{Needs, Objects, namespace_labels};
+use crate::resources::cluster::{is_hibernated, is_waking};
+use crate::resources::conditions::HasConditions;
+use crate::resources::member;
+
+pub struct Room {
+    /// By the UID of the member.
+    pub standings: BTreeMap<String, Standing>,
+    /// The host of the next member, or why there is none.
+    pub next_host: Result<String, String>,
+}
+
+pub async fn observe(
+    scope: &Scope,
+    next: &str,
+    waiting_claims: usize,
+    ctx: &ControllerContext,
+) -> Result<Room, ReconcileError> {
+    let (all_hosts, namespace) = (ctx.caches.all_hosts(), metadata::namespace(&scope.pool));
+    let mut objects = Objects::read(&ctx.caches);
+    objects.update(&scope.clusters);
+    let mut homeless: Vec<_> = objects.clusters().filter(|cluster| is_homeless(cluster)).collect();
+    homeless.sort_by_key(|cluster| age(cluster));
+    let mut labels = BTreeMap::new();
+    let mut namespaces: Vec<_> = homeless.iter().map(|cluster| metadata::namespace(*cluster)).collect();
+    namespaces.push(namespace.clone());
+    for name in namespaces {
+        if !labels.contains_key(&name) {
+            let found = namespace_labels(&name, &all_hosts, ctx).await?;
+            labels.insert(name, found);
+        }
+    }
+    let needs = objects.needs();
+    // What is being deleted is about to be free.
+    let comes_first = |cluster: &DevCluster| {
+        member::pool_uid(cluster).is_none() && cluster.metadata.deletion_timestamp.is_none()
+    };
+    let mut hosts = needs.on_hosts(&all_hosts, |cluster| cluster.host().map(str::to_owned), comes_first);
+    for cluster in homeless {
+        reserve(cluster, &needs, &labels, &mut hosts);
+    }
+    let new = scope.source.as_ref().ok().map(|source| (source.cluster(next), request(source, next)));
+    let (members, mut tenants): (Vec<_>, Vec<_>) = tenants(&objects, &needs, &ctx.caches).into_iter().unzip();
+    for (found, tenant) in members.iter().zip(&mut tenants) {
+        // The cache may not have the node pools of a new member yet.
+        if let Some((_, request)) = &new
+            && member::pool_uid(found) == scope.pool.metadata.uid.as_deref()
+            && member::is_current(found, &scope.revision)
+            && !member::is_prepared(found)
+        {
+            tenant.claim.request = *request;
+        }
+    }
+    let standings = room::admit(&mut hosts.clone(), &tenants);
+    let standings = members.into_iter().map(metadata::uid).zip(standings).collect();
+    let turn = room::turn(scope.unclaimed().len(), waiting_claims);
+    tenants.retain(|tenant| tenant.turn <= turn);
+    room::admit(&mut hosts, &tenants);
+    let next_host = new.ok_or_else(String::new).and_then(|(cluster, request)| {
+        let namespace_labels = &labels.remove(&namespace).unwrap_or_default();
+        choose(
+            &NewCluster {
+                spec: &cluster.spec,
+                claim: Claim { namespace: &namespace, request },
+                namespace_labels,
+            },
+            hosts,
+        )
+    });
+    Ok(Room { standings, next_host })
+}
+
+fn choose(cluster: &NewCluster<'_>, mut hosts: Vec<Host<'_>>) -> Result<String, String> {
+    if let Some(wanted) = &cluster.spec.host_ref {
+        hosts.retain(|host| host.name == wanted.name);
+        if hosts.is_empty() {
+            return Err(format!("HypervisorHost \"{}\" not found", wanted.name));
+        }
+    }
+    let placement = placement::choose(cluster, &hosts);
+    placement.host.ok_or(placement.message)
+}
+
+/// Returns true if a user's cluster has found no host, perhaps only because of members.
+fn is_homeless(cluster: &DevCluster) -> bool {
+    cluster.host().is_none()
+        && cluster.metadata.deletion_timestamp.is_none()
+        && cluster
+            .condition(condition::HOST_SELECTED)
+            .is_some_and(|found| found.reason == Reason::NoHostAvailable.as_str())
+}
+
+/// Counts the cluster on the host that it would get if there were no members.
+fn reserve<'a>(
+    cluster: &'a DevCluster,
+    needs: &Needs<'a>,
+    labels: &BTreeMap<String, Labels>,
+    hosts: &mut [Host<'a>],
+) {
+    let claim = needs.total(cluster);
+    let Some(namespace_labels) = labels.get(claim.namespace) else { return };
+    let chosen = placement::choose(&NewCluster { spec: &cluster.spec, claim, namespace_labels }, hosts).host;
+    if let Some(usage) = chosen.and_then(|name| room::usage(hosts, &name)) {
+        usage.try_add(claim);
+    }
+}
+
+/// Returns the unclaimed members of all pools, the oldest first.
+fn tenants<'a>(
+    objects: &'a Objects,
+    needs: &Needs<'a>,
+    caches: &ObjectCaches,
+) -> Vec<(&'a DevCluster, Tenant<'a>)> {
+    let is_tenant = |cluster: &&DevCluster| {
+        member::pool_uid(cluster).is_some() && cluster.metadata.deletion_timestamp.is_none()
+    };
+    let mut members: Vec<_> = objects.clusters().filter(is_tenant).collect();
+    members.sort_by_key(|cluster| age(cluster));
+    let mut counts: BTreeMap<_, (usize, usize)> = BTreeMap::new();
+    let tenant = |cluster: &'a DevCluster| {
+        let (older, waiting) = counts.entry(member::pool_uid(cluster)).or_insert_with(|| {
+            let claims =
+                caches.claims_of(&metadata::namespace(cluster), member::pool(cluster).unwrap_or_default());
+            (0, member::queue(readable(&claims), objects.clusters()).len())
+        });
+        let turn = room::turn(*older, *waiting);
+        *older += 1;
+        let (host, holds_memory) =
+            (cluster.host().unwrap_or_default(), !is_hibernated(cluster) || is_waking(cluster));
+        (cluster, Tenant { host, claim: needs.total(cluster), holds_memory, turn })
+    };
+    members.into_iter().map(tenant).collect()
+}
+
+fn age(cluster: &DevCluster) -> impl Ord + use<> {
+    (cluster.creation_timestamp(), member::sequence(cluster), cluster.namespace(), cluster.name_any())
+}
+
+/// Returns what a new member needs.
+fn request(source: &Source, name: &str) -> ResourceRequest {
+    let of = |machine: &MachineResources, replicas: i32| {
+        (0..replicas).map(|_| resource_request(machine, &MachineSize::from(machine))).collect::<Vec<_>>()
+    };
+    let control_plane = source.cluster(name).spec.control_plane;
+    let workers =
+        source.node_pools(name).into_iter().flat_map(|pool| of(&pool.spec.machine, pool.spec.replicas));
+    workers
+        .chain(of(&control_plane.machine, control_plane.replicas))
+        .fold(ResourceRequest::default(), ResourceRequest::plus)
+}
