@@ -34,6 +34,7 @@ pub async fn run(services: Services, shutdown: impl Future<Output = ()> + Send +
         watches.machines.store(),
         watches.upgrades.store(),
     );
+    ctx.metrics.register_cluster_pools(watches.cluster_pools.store(), watches.claims.store());
     let targets: Arc<dyn Targets> = Arc::new(Relay::new(ctx.clone()));
     ctx.metrics.register_targets(&targets);
     for kind in Kind::ALL {

@@ -1,5 +1,6 @@
 //! Prometheus metrics, served at `/metrics`.
 
+mod cluster_pools;
 mod hosts;
 mod objects;
 mod process;
@@ -13,8 +14,9 @@ use kube::core::DeserializeGuard;
 use kube::runtime::reflector::Store;
 use parking_lot::Mutex;
 use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry, TextEncoder};
-use seedbed_crds::{ClusterUpgrade, DevCluster, DevMachine, NodePool};
+use seedbed_crds::{ClusterClaim, ClusterPool, ClusterUpgrade, DevCluster, DevMachine, NodePool};
 
+use crate::metrics::cluster_pools::ClusterPools;
 use crate::metrics::hosts::HostGauges;
 pub use crate::metrics::hosts::HostMetrics;
 use crate::metrics::objects::Objects;
@@ -38,6 +40,7 @@ pub struct Metrics {
     hosts: HostGauges,
     process: ProcessMetrics,
     objects: Mutex<Option<Objects>>,
+    cluster_pools: Mutex<Option<ClusterPools>>,
     /// Weak, because their source has these metrics.
     targets: Mutex<Option<Weak<dyn Targets>>>,
 }
@@ -92,6 +95,7 @@ impl Metrics {
             hosts: HostGauges::new(&registry)?,
             process: ProcessMetrics::new(&registry)?,
             objects: Mutex::default(),
+            cluster_pools: Mutex::default(),
             targets: Mutex::default(),
             registry,
         })
@@ -128,6 +132,15 @@ impl Metrics {
         *self.objects.lock() = Some(Objects { clusters, pools, machines, upgrades });
     }
 
+    /// Adds metrics of the cluster pools and claims in these caches.
+    pub fn register_cluster_pools(
+        &self,
+        pools: Store<DeserializeGuard<ClusterPool>>,
+        claims: Store<DeserializeGuard<ClusterClaim>>,
+    ) {
+        *self.cluster_pools.lock() = Some(ClusterPools { pools, claims });
+    }
+
     /// Serves these targets for as long as they exist.
     pub fn register_targets(&self, targets: &Arc<dyn Targets>) {
         *self.targets.lock() = Some(Arc::downgrade(targets));
@@ -151,7 +164,9 @@ impl Metrics {
     pub fn render(&self) -> Result<impl Iterator<Item = String> + Send + use<>, prometheus::Error> {
         self.process.update();
         let own = TextEncoder::new().encode_to_string(&self.registry.gather())?;
-        Ok(self.objects.lock().as_ref().map(Objects::render).into_iter().flatten().chain([own]))
+        let objects = self.objects.lock().as_ref().map(Objects::render);
+        let cluster_pools = self.cluster_pools.lock().as_ref().map(ClusterPools::render);
+        Ok(objects.into_iter().flatten().chain(cluster_pools).chain([own]))
     }
 
     /// Returns the content type of [`Self::render`].

@@ -26,7 +26,7 @@ const SEVERITIES: [(PreflightSeverity, &str); 3] = [
 
 const WITH_CLUSTER: &[&str] = &["cluster", "name", "namespace"];
 
-type Cache<K> = Store<DeserializeGuard<K>>;
+pub(super) type Cache<K> = Store<DeserializeGuard<K>>;
 
 /// The caches whose objects have metrics. Labels are sorted by name, as in the `prometheus` crate.
 #[derive(Debug)]
@@ -202,7 +202,7 @@ fn statuses(condition: &Condition) -> impl Iterator<Item = (&'static str, f64)> 
 
 /// Calls `visit` with object, namespace and name for each cached object, except for objects that cannot be
 /// deserialized.
-fn for_each<K: Resource<DynamicType = ()> + Clone + 'static>(
+pub(super) fn for_each<K: Resource<DynamicType = ()> + Clone + 'static>(
     cache: &Cache<K>,
     mut visit: impl FnMut(&K, &str, &str),
 ) {
