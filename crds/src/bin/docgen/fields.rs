@@ -3,6 +3,7 @@
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
+use seedbed_crds::Kind;
 
 use crate::enums::Enums;
 use crate::markdown::code;
@@ -18,14 +19,27 @@ pub struct Field {
     pub meaning: String,
 }
 
-/// Adds a property of an object's schema, and everything below it.
+/// The fields of a `ClusterPool` that contain the spec of another kind, each with that kind.
+const EMBEDDED_SPECS: [(&str, Kind); 2] =
+    [("spec.template.spec", Kind::DevCluster), ("spec.template.nodePools", Kind::NodePool)];
+
+/// Adds a property of an object's schema, and everything below it. The spec of another kind gets a link instead.
 pub fn collect(schema: &JSONSchemaProps, path: &str, required: bool, enums: &Enums, fields: &mut Vec<Field>) {
-    fields.push(Field {
+    let field = Field {
         path: path.to_owned(),
         type_: type_of(schema),
         default: default(schema, required),
         meaning: meaning(schema, enums),
-    });
+    };
+    if let Some((_, kind)) = EMBEDDED_SPECS.iter().find(|(embedded, _)| *embedded == path) {
+        // The rules of a map are its own. Those of an object belong to the other kind.
+        let is_map = schema.additional_properties.is_some();
+        let own = if is_map { field.meaning } else { schema.description.clone().unwrap_or_default() };
+        let meaning = format!("{own} See [{} spec](#{}-spec).", kind.as_str(), kind.singular());
+        fields.push(Field { meaning, ..field });
+        return;
+    }
+    fields.push(field);
     let (inner, path) = match item(schema) {
         // Items without fields get no row. The row of the list contains their constraints.
         Some(item) => (item, format!("{path}[]")),

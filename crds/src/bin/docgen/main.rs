@@ -45,6 +45,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn template_links_to_the_specs_that_it_contains() {
+        let text = api::page(&seedbed_crds::documented_crds()).unwrap().text;
+        assert!(!text.contains("`spec.template.spec."));
+        for kind in ["DevCluster", "NodePool"] {
+            assert!(text.contains(&format!("See [{kind} spec](#{}-spec).", kind.to_lowercase())), "{kind}");
+            assert!(text.contains(&format!("### {kind} spec\n")), "{kind}");
+        }
+    }
+
+    #[test]
     fn generated_reference_matches_types() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference");
         for page in generate().unwrap() {
