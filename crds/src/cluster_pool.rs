@@ -100,8 +100,8 @@ pub struct NodePoolTemplate(pub NodePoolSpec);
 
 const CLUSTER_REF: &str = "clusterRef";
 
-fn remove_references(fields: Option<&mut Value>) {
-    if let Some(Value::Object(fields)) = fields {
+fn remove_references(fields: &mut Value) {
+    if let Value::Object(fields) = fields {
         fields.retain(|name, _| name != CLUSTER_REF && name != "source");
     }
 }
@@ -109,7 +109,7 @@ fn remove_references(fields: Option<&mut Value>) {
 impl Serialize for NodePoolTemplate {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let mut fields = serde_json::to_value(&self.0).map_err(ser::Error::custom)?;
-        remove_references(Some(&mut fields));
+        remove_references(&mut fields);
         fields.serialize(to)
     }
 }
@@ -129,7 +129,7 @@ impl JsonSchema for NodePoolTemplate {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         let mut schema = NodePoolSpec::json_schema(generator);
-        remove_references(schema.get_mut("properties"));
+        schema.get_mut("properties").into_iter().for_each(remove_references);
         if let Some(Value::Array(required)) = schema.get_mut("required") {
             required.retain(|name| name != CLUSTER_REF);
         }

@@ -25,7 +25,7 @@ pub fn controller(
     watches: &SharedWatches,
 ) -> Controller<DeserializeGuard<ClusterClaim>> {
     let [on_member, on_claim, on_pool] = [(); 3].map(|()| ctx.clone());
-    let of_pool = |pool: &ClusterPool| (pool.uid(), pool.metadata.generation, observe::problem(pool));
+    let pool_state = |pool: &ClusterPool| (pool.uid(), pool.metadata.generation, observe::problem(pool));
     let of_claimed = |cluster: &DevCluster| {
         let messages = [condition::READY, condition::ADDONS_READY]
             .map(|type_| cluster.condition(type_).map(|c| c.message.clone()));
@@ -46,7 +46,7 @@ pub fn controller(
             let pool = claim.0.as_ref().ok().map(|claim| claim.spec.pool_ref.name.as_str());
             waiting(&on_claim, &metadata::namespace(claim), pool)
         }))
-        .reconcile_on(watches.cluster_pools.map_changed_to(of_pool, move |pool| {
+        .reconcile_on(watches.cluster_pools.map_changed_to(pool_state, move |pool| {
             waiting(&on_pool, &metadata::namespace(pool), Some(&pool.name_any()))
         }))
 }
