@@ -25,8 +25,19 @@ stop_containers() {
   wait
 }
 
+# kube-controller-manager does not release its Lease when it ends, so after the next boot it would wait 15 s for that to expire. With
+# several control plane nodes the Lease stays, because their failover has to take as long as in production.
+release_lease() {
+  local address nodes
+  address=$(sed -n 's/^ *- --advertise-address=//p' /etc/kubernetes/manifests/kube-apiserver.yaml 2>/dev/null) || return 0
+  request() { timeout 10 kubectl --kubeconfig /etc/kubernetes/admin.conf --server "https://$address:6443" "$1" --raw "$2"; }
+  nodes=$(request get '/api/v1/nodes?labelSelector=node-role.kubernetes.io/control-plane' | grep -o '"kubeletVersion":' | wc -l)
+  ((nodes != 1)) || request delete /apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-controller-manager >/dev/null
+}
+
 namespace='labels."io.kubernetes.pod.namespace"' name='labels."io.kubernetes.container.name"'
 # The limits leave the guest time to unmount its disks before it loses its power, after two minutes.
 stop_containers 90 "$namespace!=kube-system"
 # The other pods need DNS and the pod network until they have ended. systemd stops the control plane after that.
 stop_containers 15 "$namespace==kube-system,$name!=etcd,$name!=kube-apiserver"
+((SECONDS > 85)) || release_lease || true

@@ -26,13 +26,35 @@ ctr() {
 wait
 "#;
 
+/// A control plane node without containers, in a cluster with `$nodes` such nodes.
+const CONTROL_PLANE: &str = r#"
+mkdir -p etc/kubernetes/manifests && echo '    - --advertise-address=192.0.2.10' >etc/kubernetes/manifests/kube-apiserver.yaml
+ctr() { :; }
+timeout() { echo "${*: -4}" >>calls && for _ in $(seq "$nodes"); do printf '{"kubeletVersion":"v1.35.4"}'; done; }
+. etc/seedbed/stop-pods
+"#;
+
+/// Installs the unit, runs the script that uses it, and returns the calls that this has recorded.
+fn calls_of(node: &str) -> String {
+    let root = tempfile::tempdir().unwrap();
+    let install = install_script().replace("path='/", "path='").replace("/etc/kubernetes", "etc/kubernetes");
+    let script = format!("systemctl() {{ [[ $* != *is-active* ]]; }}\n({install})\n{node}");
+    Command::new("timeout").args(["50", "bash", "-c", &script]).current_dir(&root).output().unwrap();
+    fs::read_to_string(root.path().join("calls")).unwrap()
+}
+
+#[test]
+fn only_a_single_control_plane_node_releases_the_lease() {
+    let deletion = "https://192.0.2.10:6443 delete --raw /apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-controller-manager";
+    for (nodes, is_released) in [(0, false), (1, true), (3, false)] {
+        let calls = calls_of(&format!("nodes={nodes}\n{CONTROL_PLANE}"));
+        assert_eq!(calls.contains(deletion), is_released, "{calls}");
+    }
+}
+
 #[test]
 fn each_container_gets_its_own_signal_and_grace_period() {
-    let root = tempfile::tempdir().unwrap();
-    let install = install_script().replace("path='/", "path='");
-    let script = format!("systemctl() {{ [[ $* != *is-active* ]]; }}\n({install})\n{NODE}");
-    Command::new("timeout").args(["50", "bash", "-c", &script]).current_dir(&root).output().unwrap();
-    let calls = fs::read_to_string(root.path().join("calls")).unwrap();
+    let calls = calls_of(NODE);
     let mut calls: Vec<_> = calls.lines().collect();
     assert_eq!(calls.pop(), Some("SIGTERM dns"), "{calls:?}");
     calls.sort_unstable();
