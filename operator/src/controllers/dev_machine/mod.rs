@@ -36,7 +36,7 @@ use crate::reconcile::delete::delete;
 use crate::reconcile::runner::run_controller;
 use crate::reconcile::{ControllerContext, finalizer};
 use crate::resources::cluster::is_initialized;
-use crate::resources::machine::is_bootstrapped;
+use crate::resources::machine::{is_bootstrapped, is_hibernated, is_resuming};
 use crate::runtime::effect;
 
 /// Interval at which a kubelet's requests for a serving certificate are read.
@@ -170,6 +170,10 @@ async fn is_pool_deleted(machine: &DevMachine, ctx: &ControllerContext) -> Resul
 /// Returns true if the watches of an initialized cluster have not reported their first state, for example
 /// after a start of the operator. A healthy node would be reported as Unknown for a moment otherwise.
 fn is_initial_sync_pending(scope: &MachineScope) -> bool {
+    // These have no healthy node, and the watches need seconds to find out that the control plane is off.
+    if is_hibernated(&scope.machine) || is_resuming(&scope.machine) {
+        return false;
+    }
     let cluster = &scope.cluster;
     let initialized = is_initialized(cluster, scope.allocations())
         || scope.machine.spec.role == MachineRole::ControlPlane && is_bootstrapped(&scope.machine);
