@@ -37,7 +37,12 @@ pub trait ThrottledStatus: HasConditions + HasStatus {
 
 impl ThrottledStatus for DevCluster {
     fn is_urgent(old: &Self::Status, new: &Self::Status) -> bool {
+        let has_addons = |status: &Self::Status| {
+            find(&status.conditions, condition::ADDONS_READY).is_some_and(|c| c.status == "True")
+        };
         old.initialized != new.initialized
+            // Pools, claims and commands wait for it.
+            || has_addons(old) != has_addons(new)
             || old.host != new.host
             || summary_of(&old.conditions) != summary_of(&new.conditions)
     }
