@@ -4,7 +4,7 @@ use std::process::Command;
 
 use kube::{Api, Resource as _, ResourceExt as _, api::DynamicObject};
 use seedbed_artifacts::Addon;
-use seedbed_crds::{DevCluster, KubernetesRelease, NodePool, conditions::condition};
+use seedbed_crds::{DevCluster, NodePool, conditions::condition};
 use seedbed_seed::{Instance, MachineType};
 
 use crate::{
@@ -47,10 +47,6 @@ pub(super) async fn ensure_ready(
     let Waiter { seed, console, .. } = waiter;
     let manifests = manifests(version, has_policies)?;
     if instance.is_sample_pending() {
-        // The sample's machines need the images on the host.
-        console.activity("release", "copying the guest image to the storage pool");
-        let waiter = Waiter { timeout: waiter.timeout.for_prerequisite(), ..*waiter };
-        waiter.until(&[Key::new::<KubernetesRelease>("", version)], condition::READY).await?;
         // After `up --no-sample`, the user may have created objects with these names.
         if matches!(find(seed, &manifests).await?, (None, None)) {
             for manifest in &manifests {
