@@ -1,6 +1,6 @@
 //! Finds out which members of a pool have room on their hosts, and where the next one has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
@@ -40,13 +40,9 @@ pub async fn observe(
     let mut homeless: Vec<_> = objects.clusters().filter(|cluster| is_homeless(cluster)).collect();
     homeless.sort_by_key(|cluster| age(cluster));
     let mut labels = BTreeMap::new();
-    let mut namespaces: Vec<_> = homeless.iter().map(|cluster| metadata::namespace(*cluster)).collect();
-    namespaces.push(namespace.clone());
-    for name in namespaces {
-        if !labels.contains_key(&name) {
-            let found = namespace_labels(&name, &all_hosts, ctx).await?;
-            labels.insert(name, found);
-        }
+    let namespaces = homeless.iter().map(|cluster| metadata::namespace(*cluster)).chain([namespace.clone()]);
+    for name in namespaces.collect::<BTreeSet<_>>() {
+        labels.insert(name.clone(), namespace_labels(&name, &all_hosts, ctx).await?);
     }
     let needs = objects.needs();
     // What is being deleted is about to be free.
