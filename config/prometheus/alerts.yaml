@@ -63,6 +63,13 @@ spec:
             summary: NodePool {{ $labels.namespace }}/{{ $labels.name }} has only {{ $value }} Ready workers
             description: "`kubectl --context seed get devmachines -n {{ $labels.namespace }} -l seedbed.dev/pool={{ $labels.name }} -o wide` shows the reason for each machine."
             runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedpoolshort'
+        - alert: SeedbedClaimsWaiting
+          expr: time() - min by (namespace, name) (seedbed_clusterpool_claims_waiting_since_timestamp_seconds) > 15 * 60
+          labels: {severity: warning}
+          annotations:
+            summary: A claim has waited {{ $value | humanizeDuration }} for a cluster of ClusterPool {{ $labels.namespace }}/{{ $labels.name }}
+            description: "`kubectl --context seed get clusterpools,clusterclaims -n {{ $labels.namespace }} -o wide` shows the reason for each claim."
+            runbook_url: '{{ or $externalLabels.seedbed_runbook "docs/reference/runbook.md" }}#seedbedclaimswaiting'
         - alert: SeedbedUpgradeStalled
           expr: |
             max by (namespace, name, cluster) (seedbed_clusterupgrade_status_condition{type="Stalled", status="True", reason!~"RolledBack|RestoredFromSnapshot"}) == 1

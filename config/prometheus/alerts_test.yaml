@@ -67,6 +67,17 @@ tests:
       - {series: 'seedbed_clusterupgrade_status_condition{namespace="a", name="cancelled-next", cluster="cancelled", type="Stalled", status="True", reason="AsExpected"}', values: 0x60}
       - {series: 'seedbed_clusterupgrade_status_phase{namespace="a", name="cancelled-next", cluster="cancelled", from="v1.35.4", to="v1.36.3", phase="Cancelled"}', values: 1x60}
 
+      # A hibernated member of a cluster pool.
+      - {series: 'seedbed_devcluster_status_condition{namespace="a", name="ci-1a2b3", type="ControlPlaneInitialized", status="True", reason="Initialized"}', values: 1x60}
+      - {series: 'seedbed_devcluster_status_condition{namespace="a", name="ci-1a2b3", type="Ready", status="True", reason="Hibernated"}', values: 0x60}
+      - {series: 'seedbed_devcluster_status_condition{namespace="a", name="ci-1a2b3", type="ControlPlaneReady", status="False", reason="Hibernated"}', values: 1x60}
+      - {series: 'seedbed_nodepool_spec_replicas{namespace="a", name="ci-1a2b3-workers", cluster="ci-1a2b3"}', values: 1x60}
+      - {series: 'seedbed_nodepool_status_replicas_ready{namespace="a", name="ci-1a2b3-workers", cluster="ci-1a2b3"}', values: 0x60}
+
+      # One claim waits all the time. The other pool always has waiting claims too, but serves each within five minutes.
+      - {series: 'seedbed_clusterpool_claims_waiting_since_timestamp_seconds{namespace="a", name="exhausted"}', values: 0x60}
+      - {series: 'seedbed_clusterpool_claims_waiting_since_timestamp_seconds{namespace="a", name="busy"}', values: -300+60x60}
+
       # What the targets of child clusters report.
       - {series: 'seedbed_node_condition{namespace="a", cluster="broken", machine="broken-0", condition="Ready"}', values: 0x60}
       - {series: 'seedbed_node_condition{namespace="a", cluster="rehearsal", machine="rehearsal-0", condition="Ready"}', values: 0x60}
@@ -100,9 +111,19 @@ tests:
           - {labels: '{alertname="SeedbedAddonsNotReady", namespace="a", name="chart"}', value: 1}
           - {labels: '{alertname="SeedbedAddonsNotReady", namespace="a", name="oversized"}', value: 1}
           - {labels: '{alertname="SeedbedPoolShort", namespace="a", name="broken-workers"}', value: 1}
+          - {labels: '{alertname="SeedbedClaimsWaiting", namespace="a", name="exhausted"}', value: 1}
           - {labels: '{alertname="SeedbedUpgradeStalled", namespace="a", name="broken-next"}', value: 1}
           - {labels: '{alertname="SeedbedClusterStalled", namespace="a", name="failed"}', value: 1}
           - {labels: '{alertname="SeedbedUpgradeRolledBack", namespace="a", name="failed-next"}', value: 1}
+      - expr: count by (name) (ALERTS{alertname="SeedbedClaimsWaiting"})
+        eval_time: 15m
+        exp_samples: []
+      # The panel "Cluster pools: longest wait of a claim".
+      - expr: sum by (name) (seedbed:109A)
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{name="exhausted"}', value: 3600}
+          - {labels: '{name="busy"}', value: 300}
       # The panel "Clusters: conditions that need attention".
       - expr: count by (name, type) (seedbed:5A)
         eval_time: 1h
