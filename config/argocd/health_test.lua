@@ -131,6 +131,19 @@ local cases = {
   {"running restore", object("ClusterRestore", "Progressing", "Restoring"), "Progressing"},
   {"complete restore", object("ClusterRestore", "Ready", "Restored"), "Healthy"},
 
+  {"full cluster pool", object("ClusterPool", "Ready", "AsExpected"), "Healthy"},
+  {"cluster pool that refills", object("ClusterPool", "Progressing", "PreparingMembers"), "Progressing"},
+  {"cluster pool that does not fit", object("ClusterPool", "Degraded", "NoHostAvailable"), "Degraded"},
+  {"cluster pool with a failed member", object("ClusterPool", "Stalled", "MemberFailed"), "Degraded"},
+
+  {"waiting claim", object("ClusterClaim", "Progressing", "WaitingForMember"), "Progressing"},
+  {"claim whose cluster wakes", object("ClusterClaim", "Progressing", "Waking"), "Progressing"},
+  {"claim", object("ClusterClaim", "Ready", "AsExpected"), "Healthy"},
+  {"claim whose cluster is hibernated", object("ClusterClaim", "Progressing", "Hibernated"), "Suspended"},
+  {"claim whose cluster is unreachable", object("ClusterClaim", "Unknown", "ChildClusterUnreachable"), "Degraded"},
+  {"claim without a cluster pool", object("ClusterClaim", "Stalled", "ClusterPoolNotFound"), "Degraded"},
+  {"claim whose cluster was deleted", object("ClusterClaim", "Stalled", "ClaimedClusterDeleted"), "Degraded"},
+
   {"host", object("HypervisorHost", "Ready", "AsExpected"), "Healthy"},
   {"unreachable host", object("HypervisorHost", "Unknown", "HostUnreachable"), "Degraded"},
   {"host without a storage pool", object("HypervisorHost", "Stalled", "StoragePoolUnusable"), "Degraded"},

@@ -19,6 +19,8 @@ replacements:
           - data.[resource.customizations.health.seedbed.dev_ClusterUpgrade]
           - data.[resource.customizations.health.seedbed.dev_ClusterSnapshot]
           - data.[resource.customizations.health.seedbed.dev_ClusterRestore]
+          - data.[resource.customizations.health.seedbed.dev_ClusterPool]
+          - data.[resource.customizations.health.seedbed.dev_ClusterClaim]
           - data.[resource.customizations.health.seedbed.dev_DevMachine]
           - data.[resource.customizations.health.seedbed.dev_HypervisorHost]
           - data.[resource.customizations.health.seedbed.dev_KubernetesRelease]

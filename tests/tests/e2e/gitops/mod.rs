@@ -1,6 +1,7 @@
 //! From `gitops init` to a running application, with the real Argo CD and Prometheus.
 
 mod argocd;
+mod cluster_pool;
 mod git;
 mod history;
 mod monitoring;
@@ -28,6 +29,7 @@ pub fn cluster_is_followed_through_its_life(computer: &mut Computer) {
     steps::hibernate(t, &prometheus);
     steps::revoke(t);
     monitoring::break_node(t, &prometheus);
+    cluster_pool::add_and_remove(t, &prometheus);
     history.check(t);
     steps::leave_and_return(t, &prometheus);
     steps::delete(t);

@@ -9,6 +9,8 @@ use crate::terminal::{Terminal, ensure, like};
 
 /// The start of the names of the metrics that exist only after an upgrade has begun.
 const UPGRADE_METRICS: &str = "seedbed_clusterupgrade_";
+/// The same for those that need a cluster pool or a claim.
+const CLUSTER_POOL_METRICS: &str = "seedbed_clusterpool_";
 
 pub fn scrape(t: &Terminal, prometheus: &Prometheus) {
     t.wait_for(180, "Prometheus scrapes all components", || {
@@ -60,8 +62,10 @@ pub fn break_node(t: &Terminal, prometheus: &Prometheus) {
         Ok(cluster)
     });
     print_progress(&format!("the reason is {}", cluster.label("reason")));
-    t.wait_for(180, "every panel has data, except those of upgrades", || {
-        have_data(prometheus, |query| !query.contains(UPGRADE_METRICS))
+    t.wait_for(180, "every panel has data, except those of upgrades and cluster pools", || {
+        have_data(prometheus, |query| {
+            !query.contains(UPGRADE_METRICS) && !query.contains(CLUSTER_POOL_METRICS)
+        })
     });
     t.wait_for(480, "the alert fires", || {
         let alert = prometheus.first(r#"ALERTS{alertname="SeedbedNodeNotReady", alertstate="firing"}"#)?;
@@ -78,6 +82,12 @@ pub fn break_node(t: &Terminal, prometheus: &Prometheus) {
 pub fn check_panels_of_upgrades(t: &Terminal, prometheus: &Prometheus) {
     t.wait_for(180, "the panels of upgrades have data", || {
         have_data(prometheus, |query| query.contains(UPGRADE_METRICS))
+    });
+}
+
+pub fn check_panels_of_cluster_pools(t: &Terminal, prometheus: &Prometheus) {
+    t.wait_for(180, "the panels of cluster pools have data", || {
+        have_data(prometheus, |query| query.contains(CLUSTER_POOL_METRICS))
     });
 }
 
