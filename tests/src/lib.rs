@@ -18,6 +18,7 @@
 
 pub mod audit;
 mod case;
+pub mod claims;
 mod environment;
 pub mod fixtures;
 pub mod idle;

@@ -8,6 +8,10 @@
 mod addon_script;
 #[path = "api/apiserver_conformance.rs"]
 mod apiserver_conformance;
+#[path = "api/cluster_pool_rules.rs"]
+mod cluster_pool_rules;
+#[path = "api/cluster_pools.rs"]
+mod cluster_pools;
 #[path = "api/defaults.rs"]
 mod defaults;
 #[path = "api/documentation.rs"]
@@ -32,6 +36,8 @@ fn main() -> ExitCode {
     cases.extend(kubectl_output::cases());
     cases.extend(recoverable_errors::cases());
     cases.extend(refusals::cases());
+    cases.extend(cluster_pool_rules::cases());
+    cases.extend(cluster_pools::cases());
     cases.extend(apiserver_conformance::cases());
     cases.extend(addon_script::cases());
     Suite { name: "api", options: EnvironmentOptions::default(), threads: 4, cases }.run()

@@ -19,6 +19,7 @@ fn minimal(kind: &str) -> Value {
         "DevCluster" => demo["spec"].clone(),
         "NodePool" => json!({"clusterRef": reference, "machine": machine}),
         "ClusterUpgrade" => json!({"clusterRef": reference, "version": demo["spec"]["version"]}),
+        "ClusterPool" => json!({"template": {"spec": demo["spec"]}}),
         "HypervisorHost" => {
             json!({"libvirt": {"uri": "qemu:///system", "domainType": "kvm", "storagePool": "a"}})
         }

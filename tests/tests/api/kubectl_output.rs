@@ -28,6 +28,8 @@ const KINDS: [(&str, &str, &str); seedbed_crds::Kind::ALL.len()] = [
     ("clusterupgrades", "cu", "ClusterUpgrade"),
     ("clustersnapshots", "csnap", "ClusterSnapshot"),
     ("clusterrestores", "crestore", "ClusterRestore"),
+    ("clusterpools", "cpool", "ClusterPool"),
+    ("clusterclaims", "cclaim", "ClusterClaim"),
     ("devmachines", "dm", "DevMachine"),
     ("hypervisorhosts", "hh", "HypervisorHost"),
     ("kubernetesreleases", "kr", "KubernetesRelease"),

@@ -5,7 +5,7 @@ use seedbed_tests::{Case, Objects, TestContext};
 use serde_json::{Value, json};
 
 /// The name of a case, an invalid object, and the expected parts of the error message.
-type InvalidObject = (&'static str, Value, &'static [&'static str]);
+pub type InvalidObject = (&'static str, Value, &'static [&'static str]);
 
 /// Returns a case for each invalid object, and the cases that need several requests.
 pub fn cases() -> Vec<Case> {
@@ -35,7 +35,7 @@ pub fn cases() -> Vec<Case> {
     cases
 }
 
-fn rejects((name, object, parts): InvalidObject) -> Case {
+pub fn rejects((name, object, parts): InvalidObject) -> Case {
     Case::new(format!("rejects: {name}"), move |ctx| async move {
         let objects = Objects::new(ctx.client, "default");
         let message =
