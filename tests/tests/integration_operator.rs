@@ -7,6 +7,8 @@
 mod api_requests;
 #[path = "operator/child_cluster.rs"]
 mod child_cluster;
+#[path = "operator/cluster_pools.rs"]
+mod cluster_pools;
 #[path = "operator/command_line.rs"]
 mod command_line;
 #[path = "operator/down.rs"]
@@ -30,6 +32,7 @@ fn main() -> ExitCode {
     let mut cases = releases::cases();
     cases.push(restarts::operator_case());
     cases.extend(retain_policy::cases());
+    cases.push(cluster_pools::case());
     cases.push(api_requests::identity_case());
     // The API server forbids new objects, such as events, in a namespace that is being deleted.
     cases.extend(garbage_collection::cases());
