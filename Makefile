@@ -193,6 +193,12 @@ export CLUSTERS WORKERS
 bench-scale: build-packages ## Measure the operator with many clusters on simulated hosts (CLUSTERS=1000 WORKERS=0)
 	@hack/bench-scale
 
+export CLAIMS OPTIMIZE
+.PHONY: bench-claims
+bench-claims: build-packages ## Measure how long a claim waits for its kubeconfig, on simulated hosts and with real clusters (CLAIMS=200)
+	@hack/bench-claims
+	@hack/test --case 'benchmark: claims of real clusters'
+
 .PHONY: bench
 bench: compilers ## Measure the planner and the rendering of kubeadm's configuration
 	@cargo bench --quiet --locked --package seedbed-planner --bench planner

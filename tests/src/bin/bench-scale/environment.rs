@@ -108,7 +108,7 @@ impl Benchmark {
     }
 
     /// Creates the namespaces, hosts and release, and waits until they are Ready.
-    pub async fn prepare(&self) -> ClusterWatch {
+    pub async fn create_hosts(&self) {
         let client = self.client().await;
         let objects = Objects::new(client.clone(), "default");
         let release = fixtures::simulated_release(
@@ -134,7 +134,10 @@ impl Benchmark {
             is_ready(&objects.get("KubernetesRelease", fixtures::VERSION).await)
         })
         .await;
-        ClusterWatch::start(Api::all_with(client, &resource("DevCluster"))).await
+    }
+
+    pub async fn watch_clusters(&self) -> ClusterWatch {
+        ClusterWatch::start(Api::all_with(self.client().await, &resource("DevCluster"))).await
     }
 
     fn host(&self, number: usize) -> Value {

@@ -1,5 +1,6 @@
 //! Measures one operator with many clusters on simulated hosts. etcd, kube-apiserver, the release build of the operator
 //! and the simulator run as separate processes. The result is `scale.json`, which docs/contributing/scale-benchmark.md explains.
+//! With `--claims`, it measures claims in the same environment.
 
 // An unexpected result stops the measurement.
 #![allow(
@@ -11,6 +12,7 @@
     reason = "a program for measurements"
 )]
 
+mod claims;
 mod cluster_watch;
 mod environment;
 mod floor;
@@ -47,7 +49,13 @@ fn log(message: &str) {
 }
 
 fn main() {
-    let out = PathBuf::from(std::env::args().nth(1).expect("usage: bench-scale FOLDER [PLOT]"));
+    const USAGE: &str = "usage: bench-scale FOLDER [PLOT], or bench-scale --claims FOLDER";
+    let first = std::env::args().nth(1).expect(USAGE);
+    if first == "--claims" {
+        claims::run(std::env::args().nth(2).expect(USAGE).as_ref(), number_from_env("CLAIMS", 200));
+        return;
+    }
+    let out = PathBuf::from(first);
     if let Some(plot) = std::env::args().nth(2) {
         plot::draw(&out, plot.as_ref());
         return;
@@ -72,7 +80,8 @@ fn main() {
 
 async fn measure(benchmark: &Benchmark) -> Value {
     let sizes = benchmark.sizes;
-    let watch = benchmark.prepare().await;
+    benchmark.create_hosts().await;
+    let watch = benchmark.watch_clusters().await;
     log("hosts and release are ready");
 
     let before = benchmark.cpu_time();
