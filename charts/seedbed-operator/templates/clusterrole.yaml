@@ -7,15 +7,25 @@ metadata:
     app.kubernetes.io/name: seedbed-operator
     app.kubernetes.io/part-of: seedbed
 rules:
-  # The operator uses `patch` only for finalizers and annotations, and never writes the spec of these objects. RBAC cannot express that: finalizers
-  # have no subresource of their own that can be written (only admission checks `/finalizers` below).
+  # The operator uses `patch` for finalizers and annotations. It writes a spec only for the members of a ClusterPool, which it has created. RBAC
+  # cannot express that: finalizers have no subresource of their own that can be written (only admission checks `/finalizers` below).
   - apiGroups: [seedbed.dev]
     resources: [devclusters, nodepools, clusterrestores]
     verbs: [get, list, watch, patch]
-  # For spec.expireAfter.
+  # For spec.expireAfter, and for the members of a ClusterPool.
   - apiGroups: [seedbed.dev]
     resources: [devclusters]
-    verbs: [delete]
+    verbs: [create, delete]
+  - apiGroups: [seedbed.dev]
+    resources: [nodepools]
+    verbs: [create]
+  - apiGroups: [seedbed.dev]
+    resources: [clusterpools]
+    verbs: [get, list, watch]
+  # The operator deletes a claim at the end of its lifetime.
+  - apiGroups: [seedbed.dev]
+    resources: [clusterclaims]
+    verbs: [get, list, watch, delete]
   # The operator creates an upgrade when the version of a DevCluster changes. Users can create upgrades too.
   - apiGroups: [seedbed.dev]
     resources: [clusterupgrades]
@@ -41,6 +51,8 @@ rules:
       - clusterupgrades/status
       - clustersnapshots/status
       - clusterrestores/status
+      - clusterpools/status
+      - clusterclaims/status
     verbs: [get, update, patch]
   # The admission plugin OwnerReferencesPermissionEnforcement requires this for owner references that block the deletion of the owner.
   - apiGroups: [seedbed.dev]
@@ -51,6 +63,8 @@ rules:
       - clusterupgrades/finalizers
       - clustersnapshots/finalizers
       - clusterrestores/finalizers
+      - clusterpools/finalizers
+      - clusterclaims/finalizers
     verbs: [update]
   # Keys and kubeconfigs of the clusters, and Secrets that a spec refers to for file contents. The operator reads them by name and never lists
   # or watches Secrets. RBAC cannot limit the rule to names that are not known in advance.
@@ -81,4 +95,6 @@ rules:
       - clusterupgrades.seedbed.dev
       - clustersnapshots.seedbed.dev
       - clusterrestores.seedbed.dev
+      - clusterpools.seedbed.dev
+      - clusterclaims.seedbed.dev
     verbs: [get]
