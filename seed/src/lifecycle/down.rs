@@ -8,7 +8,7 @@ use std::{
 };
 
 use kube::Resource as _;
-use seedbed_crds::{ClusterSnapshot, DeletionPolicy, DevCluster, conditions::condition};
+use seedbed_crds::{ClusterPool, ClusterSnapshot, DeletionPolicy, DevCluster, conditions::condition};
 use serde_json::json;
 
 use crate::{
@@ -189,28 +189,32 @@ fn delete_clusters(
     let found = list_clusters(instance, &api)?;
     instance.check_nothing_is_retained(settings, &found)?;
     instance.announce_snapshots(&list_snapshots(&api)?, asks, progress)?;
-    if found.is_empty() {
+    if found.is_empty() && list_pools(&api)?.is_empty() {
         progress.finish("clusters", &Outcome::Unchanged("none".to_owned()));
         return Ok(());
     }
     // It would create them again.
     stop_argocd(instance, settings)?;
-    skip_final_snapshots(&api, &found)?;
-    progress.update("clusters", &format!("deleting {}", cluster_names(&found).join(", ")));
-    // Argo CD may have created another cluster before it stopped.
-    for cluster in list_clusters(instance, &api)? {
-        api.delete("delete the clusters", &kind::<DevCluster>(), cluster.meta())?;
+    // A cluster pool would replace its members.
+    let pools = list_pools(&api)?;
+    for pool in &pools {
+        api.delete("delete the cluster pools", &kind::<ClusterPool>(), pool.meta())?;
     }
+    skip_final_snapshots(&api, &found)?;
+    let pools = pools.iter().map(|pool| format!("the cluster pool {}", qualified_name(pool)));
+    let names = found.iter().map(qualified_name).chain(pools).collect::<Vec<_>>().join(", ");
+    progress.update("clusters", &format!("deleting {names}"));
     let deadline = Instant::now() + timeout;
     let mut reported = String::new();
     loop {
         let remaining = list_clusters(instance, &api)?;
         if remaining.is_empty() {
-            progress.finish(
-                "clusters",
-                &Outcome::Changed(format!("deleted {}", cluster_names(&found).join(", "))),
-            );
+            progress.finish("clusters", &Outcome::Changed(format!("deleted {names}")));
             return Ok(());
+        }
+        // Argo CD or a cluster pool may have created another cluster at the last moment.
+        for cluster in remaining.iter().filter(|cluster| cluster.meta().deletion_timestamp.is_none()) {
+            api.delete("delete the clusters", &kind::<DevCluster>(), cluster.meta())?;
         }
         let state: Vec<_> = remaining.iter().map(deletion_status).collect();
         let state = state.join("; ");
@@ -270,8 +274,8 @@ fn list_snapshots(api: &SeedApi) -> Result<Vec<Stored<ClusterSnapshot>>> {
     api.list("list the snapshots")
 }
 
-fn cluster_names(clusters: &[Stored<DevCluster>]) -> Vec<String> {
-    clusters.iter().map(qualified_name).collect()
+fn list_pools(api: &SeedApi) -> Result<Vec<Stored<ClusterPool>>> {
+    api.list("list the cluster pools")
 }
 
 /// Returns the reason and message of a cluster that is being deleted.
