@@ -6,11 +6,14 @@ mod examples;
 mod habits;
 mod images;
 mod names;
+mod pools;
 mod provide;
 #[cfg(test)]
 mod reference;
+mod run;
 mod snapshots;
 mod team;
+mod template;
 
 use std::{ffi::OsString, path::PathBuf};
 
@@ -28,9 +31,12 @@ pub(crate) use self::clusters::{
 pub(crate) use self::durations::{Timeout, WaitArgs};
 pub(crate) use self::images::{ImageClusters, ImageCommand, LoadArgs, RemoveArgs};
 pub(crate) use self::names::Source;
+pub(crate) use self::pools::{PoolCommand, PoolCreateArgs, PoolDeleteArgs};
 pub(crate) use self::provide::Artifact;
+pub(crate) use self::run::RunArgs;
 pub(crate) use self::snapshots::{CloneArgs, SnapshotCommand};
 pub(crate) use self::team::{GitOpsCommand, HostCommand, ListFormat, ReleaseCommand, SetupArgs, branch_name};
+pub(crate) use self::template::TemplateArgs;
 
 /// The heading of the flags that all commands have.
 const GLOBAL: &str = "Global options";
@@ -39,7 +45,7 @@ const GLOBAL: &str = "Global options";
 #[derive(Debug, Parser)]
 #[command(name = "kubectl-seedbed", bin_name = "kubectl seedbed", version, max_term_width = 120)]
 #[command(
-    after_help = "The exit code is 0 for success, 1 for a failure, and 2 for invalid arguments. `run` and `node shell` exit with the code of the command that they run."
+    after_help = "The exit code is 0 for success, 1 for a failure, and 2 for invalid arguments. `run`, `cluster run` and `node shell` exit with the code of the command that they run."
 )]
 pub(crate) struct Cli {
     #[command(flatten)]
@@ -124,6 +130,7 @@ impl Cli {
             | Command::Approve(_)
             | Command::Check(_)
             | Command::Cluster(_)
+            | Command::Pool(_)
             | Command::Node(_)
             | Command::Upgrade(_)
             | Command::SupportBundle { .. }
@@ -194,6 +201,8 @@ pub(crate) enum Command {
     /// Show the processes and clusters of the instance.
     Status,
     /// Add a context for each cluster to your kubeconfig, and remove the contexts of deleted clusters.
+    ///
+    /// Unclaimed members of cluster pools and the temporary clusters of `cluster run` get no context.
     Contexts(ContextsArgs),
     /// Find objects that have no effect in a cluster, such as an Ingress without an ingress controller.
     ///
@@ -209,9 +218,15 @@ pub(crate) enum Command {
     /// tells you which field of the `DevCluster` to set. The reason is that the `DevCluster` may be stored in Git, and Argo
     /// CD would revert a direct change.
     Approve(ApproveArgs),
-    /// Create, inspect, clone, hibernate and delete clusters.
+    /// Create, inspect, clone, hibernate and delete clusters, or run a command with a temporary one.
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Keep clusters ready in cluster pools, so that a test run gets one without waiting.
+    ///
+    /// These commands manage `ClusterPool` objects, which contain whole clusters. They do not manage node pools, the
+    /// `NodePool` objects with the worker nodes of one cluster.
+    #[command(subcommand)]
+    Pool(PoolCommand),
     /// Plan, start and cancel Kubernetes upgrades.
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
@@ -405,7 +420,7 @@ pub(crate) struct ApproveArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
-    /// The cluster to check. Default: all clusters.
+    /// The cluster to check. Default: all clusters, except for the unclaimed members of cluster pools.
     #[arg(value_name = "CLUSTER", value_parser = names::cluster)]
     pub(crate) name: Option<String>,
 }

@@ -1,6 +1,6 @@
 //! A cluster with its pools, before it becomes objects. It has only what the user has chosen, so the schema's defaults apply to the rest.
 
-use seedbed_crds::{GROUP, Mount, VERSION};
+use seedbed_crds::{CniType, GROUP, Mount, VERSION};
 use serde_json::{Value, json};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,13 +16,7 @@ pub(crate) struct Blueprint {
 impl Blueprint {
     /// Returns the `DevCluster` and then its pools.
     pub(crate) fn objects(&self, namespace: Option<&str>, name: &str, version: &str) -> Vec<Value> {
-        let object = |kind: &str, name: &str, spec: Value| {
-            let mut metadata = json!({"name": name});
-            if let Some(namespace) = namespace {
-                metadata["namespace"] = namespace.into();
-            }
-            json!({"apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind, "metadata": metadata, "spec": spec})
-        };
+        let object = |kind: &str, name: &str, spec: Value| manifest(kind, namespace, name, &spec);
         let mut spec = self.spec.clone();
         spec["version"] = version.into();
         if self.pools.is_empty() && spec["controlPlane"]["nodeTaints"].is_null() {
@@ -35,6 +29,32 @@ impl Blueprint {
             object("NodePool", &format!("{name}-workers{suffix}"), pool)
         });
         [object("DevCluster", name, spec)].into_iter().chain(pools).collect()
+    }
+
+    /// Returns the same as the `template` of a `ClusterPool`.
+    pub(crate) fn template(&self, version: &str) -> Value {
+        let mut template = json!({});
+        for mut object in self.objects(None, "", version) {
+            let mut spec = object["spec"].take();
+            match object["metadata"]["name"].as_str().and_then(|name| name.strip_prefix('-')) {
+                Some(key) => {
+                    spec.as_object_mut().and_then(|fields| fields.remove("clusterRef"));
+                    template["nodePools"][key] = spec;
+                }
+                None => template["spec"] = spec,
+            }
+        }
+        template
+    }
+
+    /// Returns the names of the add-ons.
+    pub(crate) fn addons(&self) -> impl Iterator<Item = &str> {
+        self.spec["addons"].as_array().into_iter().flatten().filter_map(|addon| addon["name"].as_str())
+    }
+
+    /// Returns true if the user has chosen this pod network.
+    pub(crate) fn has_cni(&self, type_: CniType) -> bool {
+        self.spec["cni"]["type"] == json!(type_)
     }
 
     /// Returns the mounts of all machines, each once.
@@ -52,6 +72,15 @@ impl Blueprint {
     pub(crate) fn mounts_of(machines: &Value) -> Vec<Mount> {
         serde_json::from_value(machines["machine"]["mounts"].clone()).unwrap_or_default()
     }
+}
+
+/// Returns an object of one of Seedbed's kinds.
+pub(crate) fn manifest(kind: &str, namespace: Option<&str>, name: &str, spec: &Value) -> Value {
+    let mut metadata = json!({"name": name});
+    if let Some(namespace) = namespace {
+        metadata["namespace"] = namespace.into();
+    }
+    json!({"apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind, "metadata": metadata, "spec": spec})
 }
 
 /// Adds an entry to a list that may not exist yet, unless the list has it.
@@ -74,5 +103,17 @@ mod tests {
         };
         assert_eq!(taints(Vec::new()), json!([]));
         assert_eq!(taints(vec![json!({"replicas": 1})]), Value::Null);
+    }
+
+    #[test]
+    fn template_has_node_pools_without_a_cluster() {
+        let pools = vec![json!({"replicas": 1}), json!({"replicas": 2})];
+        assert_eq!(
+            Blueprint { pools, ..Blueprint::default() }.template("v1.35.4"),
+            json!({
+                "spec": {"version": "v1.35.4"},
+                "nodePools": {"workers": {"replicas": 1}, "workers-group2": {"replicas": 2}},
+            })
+        );
     }
 }

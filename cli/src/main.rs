@@ -8,6 +8,7 @@ mod console;
 mod daemons;
 mod error;
 mod interrupt;
+mod members;
 mod notation;
 mod objects;
 mod output;

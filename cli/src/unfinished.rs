@@ -7,11 +7,14 @@ use kube::{
     Resource, ResourceExt as _,
     api::{Patch, PatchParams},
 };
-use seedbed_crds::DevCluster;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::{error::Error, objects::described, seed_cluster::SeedCluster};
+use crate::{
+    error::Error,
+    objects::{Object, described},
+    seed_cluster::SeedCluster,
+};
 
 const ANNOTATION: &str = "seedbed.dev/unfinished-command";
 
@@ -33,12 +36,13 @@ impl Request {
         object.annotations().get(ANNOTATION) == Some(&self.0) && object.meta().deletion_timestamp.is_none()
     }
 
-    /// Returns the cluster that this request has begun, or none if the name is free. After an edit, the cluster is no longer the one
+    /// Returns the object that this request has begun, or none if the name is free. After an edit, the object is no longer the one
     /// that the command asks for.
-    pub(crate) async fn begun(&self, seed: &SeedCluster, name: &str) -> Result<Option<DevCluster>, Error> {
-        match seed.api::<DevCluster>().get_opt(name).await.map_err(seed.failed("read the cluster"))? {
-            Some(found) if !self.has_marked(&found) || found.metadata.generation != Some(1) => {
-                Err(Error::Exists { object: described("DevCluster", seed.namespace(), name) })
+    pub(crate) async fn begun<K: Object>(&self, seed: &SeedCluster, name: &str) -> Result<Option<K>, Error> {
+        let kind = K::kind(&());
+        match seed.api::<K>().get_opt(name).await.map_err(seed.failed(format!("read {kind} {name}")))? {
+            Some(found) if !self.has_marked(&found) || found.meta().generation != Some(1) => {
+                Err(Error::Exists { object: described(&kind, seed.namespace(), name) })
             }
             found => Ok(found),
         }
@@ -51,11 +55,11 @@ pub(crate) fn unmarked() -> Value {
 }
 
 /// Records that the command has ended.
-pub(crate) async fn finish(seed: &SeedCluster, cluster: &str) -> Result<(), Error> {
-    let (api, patch) = (seed.api::<DevCluster>(), Patch::Merge(unmarked()));
-    match api.patch(cluster, &PatchParams::default(), &patch).await {
-        // A user who may create clusters need not be allowed to change them.
+pub(crate) async fn finish<K: Object>(seed: &SeedCluster, name: &str) -> Result<(), Error> {
+    let (api, patch) = (seed.api::<K>(), Patch::Merge(unmarked()));
+    match api.patch(name, &PatchParams::default(), &patch).await {
+        // A user who may create objects need not be allowed to change them.
         Err(kube::Error::Api(status)) if status.code == 403 => Ok(()),
-        result => result.map(drop).map_err(seed.failed("change the cluster")),
+        result => result.map(drop).map_err(seed.failed(format!("change {} {name}", K::kind(&())))),
     }
 }

@@ -22,13 +22,15 @@ const TEXTS: [&str; 11] = [
 ];
 
 /// Parts of commands that read or change objects of the seed cluster.
-const SEEDBED_OBJECTS: [&str; 16] = [
+const SEEDBED_OBJECTS: [&str; 18] = [
     "devcluster",
     "nodepool",
     "devmachine",
     "clusterupgrade",
     "clustersnapshot",
     "clusterrestore",
+    "clusterpool",
+    "clusterclaim",
     "hypervisorhost",
     "kubernetesrelease",
     "get cu",

@@ -1,16 +1,12 @@
 //! The commands and flags for clusters, their nodes and their upgrades.
 //!
-//! The values `CLUSTER`, `NODE` and `SNAPSHOT` are completed with the names of such objects.
+//! The values `CLUSTER`, `NODE`, `POOL` and `SNAPSHOT` are completed with the names of such objects.
 
-use std::path::PathBuf;
-
-use clap::{Args, Subcommand, ValueEnum};
-use seedbed_crds::CniType;
+use clap::{Args, Subcommand};
 use serde_json::Value;
 
-use super::{WaitArgs, durations::parse_duration, names, snapshots::CloneArgs};
+use super::{RunArgs, TemplateArgs, WaitArgs, durations::parse_duration, names, snapshots::CloneArgs};
 use crate::{
-    notation::{Ports, parse_cpus, parse_mount, parse_ports, parse_size},
     output::{Format, View},
     releases::Wanted,
 };
@@ -31,6 +27,9 @@ pub(crate) enum ClusterCommand {
         output: OutputArgs,
     },
     /// Delete clusters with their node pools and all their data. Their snapshots are kept.
+    ///
+    /// A cluster that belongs to a `ClusterClaim` is deleted with that claim. A cluster pool replaces an unclaimed member
+    /// that you delete, so use `pool delete` to remove such members.
     #[command(visible_alias = "rm")]
     Delete(DeleteArgs),
     /// Print the admin kubeconfig of a cluster.
@@ -74,6 +73,21 @@ pub(crate) enum ClusterCommand {
     /// If a hibernation schedule shut the cluster down, the cluster runs until the next scheduled hibernation.
     #[command(visible_alias = "start")]
     Wake(ClustersArgs),
+    /// Run a command, such as a test suite, with a temporary cluster of its own.
+    ///
+    /// The cluster comes from a cluster pool (--pool), is a clone of a snapshot (--from), or is created from the same flags
+    /// and config files as with `cluster create`. When the cluster and its add-ons are ready, your command runs on this
+    /// computer. For this command only, `KUBECONFIG` names a temporary file with the cluster's credentials,
+    /// `SEEDBED_CLUSTER` has the cluster's name, and `SEEDBED_NAMESPACE` has its namespace in the seed cluster. Your own
+    /// kubeconfig does not change.
+    ///
+    /// When your command ends, the cluster is deleted, and the plugin exits with the code of your command. If the command
+    /// failed, the plugin first writes a support bundle to the current directory. Ctrl-C and SIGTERM reach your command,
+    /// and the cluster is then deleted without a support bundle or a snapshot.
+    ///
+    /// If the plugin is killed, the cluster expires. A cluster from a cluster pool expires after 3 minutes. Any other
+    /// cluster expires after 4 minutes plus a third of its age, and at the latest after 63 minutes.
+    Run(RunArgs),
 }
 
 #[derive(Debug, Args)]
@@ -90,7 +104,7 @@ pub(crate) struct ClustersArgs {
     /// Names of the clusters.
     #[arg(value_name = "CLUSTER", value_parser = names::cluster, required_unless_present = "all")]
     pub(crate) names: Vec<String>,
-    /// Select all clusters in the namespace.
+    /// Select all clusters in the namespace, except for the unclaimed members of cluster pools.
     #[arg(long, short, conflicts_with = "names")]
     pub(crate) all: bool,
     #[command(flatten)]
@@ -137,56 +151,8 @@ pub(crate) struct CreateArgs {
     /// Name of the cluster, as a flag for compatibility with kind.
     #[arg(long = "name", value_name = "NAME", conflicts_with = "name")]
     pub(crate) name_flag: Option<String>,
-    /// The Kubernetes version, such as 1.35 or 1.35.4. An instance downloads the version if it is not installed yet.
-    /// Default: the newest version that the seed cluster has.
-    #[arg(long)]
-    pub(crate) version: Option<Wanted>,
-    /// Take the Kubernetes version from the tag of a kind or k3s node image, such as `kindest/node:v1.35.4`. The image is
-    /// not pulled.
-    #[arg(long, short, conflicts_with = "version")]
-    pub(crate) image: Option<String>,
-    /// The number of worker nodes. Default: 0, in which case workloads run on the control plane.
-    #[arg(long, visible_alias = "agents", short_alias = 'a', value_name = "COUNT")]
-    pub(crate) workers: Option<u8>,
-    /// The number of control plane nodes: 1, 3 or 5. Default: 1.
-    #[arg(long, visible_alias = "servers", short_alias = 's', value_name = "COUNT")]
-    pub(crate) control_planes: Option<u8>,
-    /// The CNI plugin that provides the pod network. Default: bridge.
-    #[arg(long, ignore_case = true)]
-    pub(crate) cni: Option<Cni>,
-    /// An additional add-on to install (may be repeated). The default add-ons are metallb, local-path-provisioner,
-    /// metrics-server and traefik.
-    #[arg(long = "addon", value_name = "NAME", value_delimiter = ',')]
-    pub(crate) addons: Vec<String>,
-    /// Do not install the default add-ons, only those that you name with --addon.
-    #[arg(long)]
-    pub(crate) no_default_addons: bool,
-    /// Forward a port or a port range from this computer to a load balancer or node of the cluster, such as 8080:80 (may be
-    /// repeated).
-    #[arg(long = "port", short, alias = "publish", value_name = "[ADDRESS:]HOST_PORT:PORT", value_parser = parse_ports)]
-    pub(crate) ports: Vec<Ports>,
-    /// Mount a directory from this computer on all nodes, such as `./src:/src` (may be repeated). The directory is created
-    /// if it does not exist.
-    #[arg(long = "mount", visible_alias = "volume", short_alias = 'v', value_name = "DIRECTORY:PATH[:ro]", value_parser = parse_mount)]
-    pub(crate) mounts: Vec<Value>,
-    /// The number of CPUs of each node. Default: 2.
-    #[arg(long, value_name = "COUNT", value_parser = parse_cpus)]
-    pub(crate) cpus: Option<u8>,
-    /// The memory of each node, such as 4Gi or 4g. Default: 3Gi.
-    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
-    pub(crate) memory: Option<String>,
-    /// The disk size of each node. Default: 20Gi.
-    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
-    pub(crate) disk: Option<String>,
-    /// The `HypervisorHost` that runs the nodes. By default, the operator chooses one.
-    #[arg(long, value_name = "NAME")]
-    pub(crate) host: Option<String>,
-    /// A kind or k3d config file, or - for standard input. Flags take precedence over the file.
-    #[arg(long, short, value_name = "FILE")]
-    pub(crate) config: Option<PathBuf>,
-    /// Create the cluster even if the --config file has settings that Seedbed does not support.
-    #[arg(long, requires = "config")]
-    pub(crate) ignore_unsupported: bool,
+    #[command(flatten)]
+    pub(crate) template: TemplateArgs,
     /// Validate the objects without creating them. Add `-o yaml` to print their manifests.
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -194,27 +160,6 @@ pub(crate) struct CreateArgs {
     pub(crate) output: OutputArgs,
     #[command(flatten)]
     pub(crate) wait: WaitArgs<45>,
-}
-
-#[derive(Clone, Copy, Debug, ValueEnum)]
-pub(crate) enum Cni {
-    Bridge,
-    Flannel,
-    Cilium,
-    Calico,
-    None,
-}
-
-impl From<Cni> for CniType {
-    fn from(cni: Cni) -> Self {
-        match cni {
-            Cni::Bridge => Self::Bridge,
-            Cni::Flannel => Self::Flannel,
-            Cni::Cilium => Self::Cilium,
-            Cni::Calico => Self::Calico,
-            Cni::None => Self::None,
-        }
-    }
 }
 
 #[derive(Debug, Subcommand)]

@@ -34,7 +34,7 @@ const COMMANDS: [(&str, &str); 26] = [
 pub(super) fn instead_of(arguments: &[String], unknown: &str) -> Option<&'static str> {
     let position = arguments.iter().position(|word| word == unknown)?;
     let is_nested = position > 0
-        && ["node", "cluster", "snapshot", "image", "upgrade", "addon", "release", "host", "gitops"]
+        && ["node", "cluster", "pool", "snapshot", "image", "upgrade", "addon", "release", "host", "gitops"]
             .contains(&arguments[position - 1].as_str());
     let typed = &arguments[position - usize::from(is_nested)..];
     let matches = |other: &str| other.split(' ').eq(typed.iter().take(other.split(' ').count()));

@@ -8,6 +8,18 @@ pub(super) fn node(text: &str) -> Result<String, String> {
     name(text, &["devmachine", "node"])
 }
 
+pub(super) fn pool(text: &str) -> Result<String, String> {
+    name(text, &["clusterpool", "pool"])
+}
+
+/// Returns the name in `snapshot/NAME`. A name alone would mean a cluster, as it does for `cluster clone`.
+pub(super) fn prefixed_snapshot(text: &str) -> Result<String, String> {
+    match source(text) {
+        Ok(Source::Snapshot(name)) => Ok(name),
+        _ => Err("expected snapshot/NAME; `kubectl seedbed snapshot list` shows the names".to_owned()),
+    }
+}
+
 pub(super) fn snapshot(text: &str) -> Result<String, String> {
     name(text, &["clustersnapshot", "snapshot"])
 }
@@ -65,6 +77,9 @@ mod tests {
         }
         assert_eq!(node("node/dev-cp-0").as_deref(), Ok("dev-cp-0"));
         assert_eq!(source("clustersnapshot.seedbed.dev/a"), Ok(Source::Snapshot("a".to_owned())));
+        assert_eq!(pool("clusterpool.seedbed.dev/ci").as_deref(), Ok("ci"));
+        assert_eq!(prefixed_snapshot("snapshot/a").as_deref(), Ok("a"));
+        assert!(prefixed_snapshot("a").is_err() && pool("nodepool.seedbed.dev/a").is_err());
         assert!(cluster("team/dev").unwrap_err().ends_with("dev --namespace team"));
         for wrong in ["", "dev?x", "dev#", "..", "cluster/dev/status", "nodepool.seedbed.dev/dev", "Dev"] {
             assert!(cluster(wrong).is_err(), "{wrong}");

@@ -45,6 +45,8 @@ pub(crate) enum SnapshotCommand {
         wait: WaitArgs<15>,
     },
     /// Delete snapshots. Their clusters and clones keep running.
+    ///
+    /// A cluster pool keeps the members that it has cloned from a deleted snapshot, but cannot create more.
     #[command(visible_alias = "rm")]
     Delete {
         /// Names of the snapshots.

@@ -12,6 +12,7 @@ use crate::{
     args::CheckArgs,
     console::Console,
     error::Error,
+    members,
     objects::{HasState as _, Key, State},
     seed_cluster::SeedCluster,
 };
@@ -32,7 +33,7 @@ pub(super) async fn check(
 ) -> Result<ExitCode, Error> {
     let clusters: Vec<DevCluster> = match &args.name {
         Some(name) => vec![seed.api().get(name).await.map_err(seed.failed("read the cluster"))?],
-        None => seed.list().await?,
+        None => seed.list().await?.into_iter().filter(|found| !members::is_unclaimed(found)).collect(),
     };
     let mut is_supported = true;
     for cluster in &clusters {

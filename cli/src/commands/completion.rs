@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Arg, ArgAction, CommandFactory as _};
 use clap_complete::Shell;
 use kube::ResourceExt;
-use seedbed_crds::{ClusterSnapshot, DevCluster, DevMachine};
+use seedbed_crds::{ClusterPool, ClusterSnapshot, DevCluster, DevMachine};
 
 use crate::{
     args::{Cli, Target},
@@ -57,7 +57,12 @@ async fn names(default: &Target, words: &[String], kind: &str) -> Result<Vec<Str
     Ok(match kind {
         "CLUSTER" => seed.list::<DevCluster>().await?.iter().map(ResourceExt::name_any).collect(),
         "NODE" => seed.list::<DevMachine>().await?.iter().map(ResourceExt::name_any).collect(),
-        _ => seed.list::<ClusterSnapshot>().await?.iter().map(ResourceExt::name_any).collect(),
+        "POOL" => seed.list::<ClusterPool>().await?.iter().map(ResourceExt::name_any).collect(),
+        _ => {
+            let prefix = kind.strip_suffix("NAME").unwrap_or_default();
+            let snapshots = seed.list::<ClusterSnapshot>().await?;
+            snapshots.iter().map(|snapshot| format!("{prefix}{}", snapshot.name_any())).collect()
+        }
     })
 }
 
@@ -99,7 +104,7 @@ fn candidates(before: &[String], last: &str) -> Candidates {
         .get_value_names()
         .into_iter()
         .flatten()
-        .find(|name| ["CLUSTER", "NODE", "SNAPSHOT"].contains(&name.as_str()))
+        .find(|name| ["CLUSTER", "NODE", "POOL", "SNAPSHOT", "snapshot/NAME"].contains(&name.as_str()))
     {
         Some(kind) => Candidates::Names(kind.to_string()),
         None => Candidates::Words(
@@ -137,5 +142,8 @@ mod tests {
         assert_eq!(complete("snapshot restore good --cluster "), "CLUSTER");
         assert_eq!(complete("cluster clone demo "), "");
         assert_eq!(complete("cluster create "), "");
+        assert_eq!(complete("cluster run --pool "), "POOL");
+        assert_eq!(complete("pool delete ci "), "POOL");
+        assert_eq!(complete("pool create ci --from "), "snapshot/NAME");
     }
 }

@@ -12,6 +12,7 @@ mod gitops;
 mod host;
 mod image;
 mod node;
+mod pool;
 mod provide;
 mod release;
 mod shell;
@@ -63,7 +64,8 @@ pub(crate) async fn run(cli: &Cli, console: &Console) -> Result<ExitCode, Error>
             contexts::contexts(&seed().await?, args, console).await?;
         }
         Command::Approve(args) => approve::approve(&seed().await?, args, console).await?,
-        Command::Cluster(command) => cluster::cluster(target, command, console).await?,
+        Command::Cluster(command) => return cluster::cluster(target, command, console).await,
+        Command::Pool(command) => pool::pool(target, command, console).await?,
         Command::Upgrade(command) => upgrade::upgrade(&seed().await?, command, console).await?,
         Command::SupportBundle { cluster, file } => {
             support_bundle::support_bundle(&seed().await?, cluster.as_deref(), file.as_deref(), console)

@@ -4,7 +4,7 @@ use std::{
     env,
     ffi::OsString,
     os::unix::process::ExitStatusExt,
-    process::{Command, ExitCode},
+    process::{Command, ExitCode, ExitStatus},
 };
 
 use seedbed_seed::Instance;
@@ -60,7 +60,11 @@ fn search_path(instance: &Instance) -> OsString {
 
 pub(super) fn run_to_end(command: &mut Command) -> Result<ExitCode, Error> {
     let status = command.status().map_err(Error::run(&command.get_program().to_string_lossy()))?;
-    // Like a shell, report a signal as 128 plus its number.
-    let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1);
-    Ok(ExitCode::from(u8::try_from(code).unwrap_or(1)))
+    Ok(exit_code(status).into())
+}
+
+/// Reports a signal as 128 plus its number, as a shell does.
+pub(super) fn exit_code(status: ExitStatus) -> u8 {
+    let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
+    code.and_then(|code| code.try_into().ok()).unwrap_or(1)
 }

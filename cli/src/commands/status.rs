@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use seedbed_crds::{DevCluster, DevMachine, NodePool};
+use seedbed_crds::{ClusterClaim, ClusterPool, DevCluster, DevMachine, NodePool};
 use seedbed_seed::Instance;
 
 use super::{
@@ -13,7 +13,7 @@ use crate::{args::Target, console::Console, error::Error, output, seed_cluster::
 
 /// Shows the processes of the instance, and the clusters. The exit code is 0 if the seed cluster runs.
 pub(super) async fn status(target: &Target, console: &Console) -> Result<ExitCode, Error> {
-    if !target.names_context() && !show_instance(&target.instance()?, console)? {
+    if !target.selects_context() && !show_instance(&target.instance()?, console)? {
         return Ok(ExitCode::FAILURE);
     }
     let seed = SeedCluster::select(target).await?;
@@ -22,6 +22,9 @@ pub(super) async fn status(target: &Target, console: &Console) -> Result<ExitCod
         rows::<DevCluster>(&seed, Columns::WithKind).await?,
         rows::<NodePool>(&seed, Columns::WithKind).await?,
         rows::<DevMachine>(&seed, Columns::WithKind).await?,
+        // The seed cluster can be older than these kinds, and the user's role too.
+        rows::<ClusterPool>(&seed, Columns::WithKind).await.unwrap_or_default(),
+        rows::<ClusterClaim>(&seed, Columns::WithKind).await.unwrap_or_default(),
     ];
     for table in tables.into_iter().flatten() {
         console.print(&format!("\n{}", output::table(table)));

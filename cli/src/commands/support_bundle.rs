@@ -13,8 +13,8 @@ use k8s_openapi::{
 };
 use kube::{Api, Client, ResourceExt as _, api::ListParams};
 use seedbed_crds::{
-    ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine, HypervisorHost, Kind,
-    KubernetesRelease, NodePool,
+    ClusterClaim, ClusterPool, ClusterRestore, ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine,
+    HypervisorHost, Kind, KubernetesRelease, NodePool,
 };
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -117,6 +117,8 @@ async fn objects_of_seed(seed: &SeedCluster) -> [(&'static str, Result<Value, Er
         ("upgrades", seed.list::<ClusterUpgrade>().await.map(|list| json!(list))),
         ("snapshots", seed.list::<ClusterSnapshot>().await.map(|list| json!(list))),
         ("restores", seed.list::<ClusterRestore>().await.map(|list| json!(list))),
+        ("cluster-pools", seed.list::<ClusterPool>().await.map(|list| json!(list))),
+        ("claims", seed.list::<ClusterClaim>().await.map(|list| json!(list))),
         (
             "events",
             seed.list::<Event>()

@@ -59,7 +59,7 @@ pub(super) async fn version(target: &Target, args: &VersionArgs, console: &Conso
 
 async fn read_seed(target: &Target, versions: &mut Versions) -> Result<(), Error> {
     // Right after the installation, the current context is unrelated to Seedbed, if there is one.
-    let is_named = target.names_context() || target.instance.is_some();
+    let is_named = target.selects_context() || target.instance.is_some();
     if !is_named && target.instance()?.settings()?.is_none() {
         return Ok(());
     }

@@ -3,6 +3,7 @@
 mod children;
 mod connection;
 mod errors;
+mod inheritance;
 mod requests;
 mod selection;
 
@@ -24,6 +25,8 @@ pub(crate) struct SeedCluster {
     namespace: Option<String>,
     /// The value of `--kubeconfig`.
     kubeconfig: Option<PathBuf>,
+    /// The context from which the client was made, if this is no embedded seed.
+    context: Option<String>,
 }
 
 impl SeedCluster {

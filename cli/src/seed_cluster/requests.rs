@@ -4,7 +4,7 @@ use kube::{
     Api, ResourceExt as _,
     api::{ApiResource, DeleteParams, DynamicObject, ListParams, PostParams, Preconditions},
 };
-use seedbed_crds::{DevCluster, NodePool};
+use seedbed_crds::{ClusterClaim, ClusterPool, DevCluster, NodePool};
 use serde_json::Value;
 
 use super::SeedCluster;
@@ -46,7 +46,7 @@ impl SeedCluster {
         })
     }
 
-    /// Creates a `DevCluster` or a `NodePool` as `kubectl apply` does, so that the user's next one can remove fields.
+    /// Creates a cluster, a pool of either kind or a claim as `kubectl apply` does, so that the user's next one can remove fields.
     pub(crate) async fn create_as_applied(&self, manifest: &Value, dry_run: bool) -> Result<(), Error> {
         self.create_changed(manifest, dry_run, |_| ()).await
     }
@@ -64,10 +64,11 @@ impl SeedCluster {
             .annotations_mut()
             .insert("kubectl.kubernetes.io/last-applied-configuration".to_owned(), manifest.to_string());
         change(&mut object);
-        let kind = if manifest["kind"] == "NodePool" {
-            ApiResource::erase::<NodePool>(&())
-        } else {
-            ApiResource::erase::<DevCluster>(&())
+        let kind = match manifest["kind"].as_str() {
+            Some("NodePool") => ApiResource::erase::<NodePool>(&()),
+            Some("ClusterPool") => ApiResource::erase::<ClusterPool>(&()),
+            Some("ClusterClaim") => ApiResource::erase::<ClusterClaim>(&()),
+            _ => ApiResource::erase::<DevCluster>(&()),
         };
         let namespace = object.namespace().unwrap_or_else(|| self.namespace().to_owned());
         let name = described(&kind.kind, &namespace, &object.name_any());
@@ -78,6 +79,14 @@ impl SeedCluster {
                 Err(Error::api(format!("create {name}"), &error))
             }
             result => result.map(drop).map_err(self.failed(format!("create {name}"))),
+        }
+    }
+
+    /// Requests the deletion of the object with this name, if there is one. The name must be one that nobody else chooses.
+    pub(crate) async fn delete_named<K: Object>(&self, name: &str) -> Result<(), Error> {
+        match self.api::<K>().delete(name, &DeleteParams::default()).await {
+            Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
+            result => result.map(drop).map_err(self.failed(format!("delete {} {name}", K::kind(&())))),
         }
     }
 

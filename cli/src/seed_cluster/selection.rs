@@ -11,6 +11,7 @@ use seedbed_seed::{DEFAULT_NAME, Instance, kubeconfig};
 use super::{
     SeedCluster,
     connection::{client_of, config_of, proxy_of},
+    inheritance,
 };
 use crate::{args::Target, error::Error, reconnect::reconnecting};
 
@@ -31,18 +32,24 @@ impl Target {
         self.context.is_some()
             || self.kubeconfig.as_deref().is_some_and(|path| Instance::of_kubeconfig(path).is_none())
     }
+
+    /// Returns true if the flags do that, or if they name nothing and `cluster run` has passed a context on.
+    pub(crate) fn selects_context(&self) -> bool {
+        self.names_context() || inheritance::context(self).is_some()
+    }
 }
 
 impl SeedCluster {
     /// Connects to what the flags name. Without flags, that is the instance if it exists, and otherwise the current context.
     pub(crate) async fn select(target: &Target) -> Result<Self, Error> {
         let instance = target.instance()?;
-        let seed = if !target.names_context() && (target.instance.is_some() || instance.settings()?.is_some())
-        {
-            Self::of_instance(&instance)?
-        } else {
-            Self::new(config_of_context(target).await?, None)?
-        };
+        let seed =
+            if !target.selects_context() && (target.instance.is_some() || instance.settings()?.is_some()) {
+                Self::of_instance(&instance)?
+            } else {
+                let (config, context) = config_of_context(target).await?;
+                Self { context, ..Self::new(config, None)? }
+            };
         Ok(Self { namespace: target.namespace.clone(), ..seed.with_kubeconfig(target.kubeconfig.clone()) })
     }
 
@@ -55,7 +62,8 @@ impl SeedCluster {
         Self::new(config, Some(instance.clone()))
     }
 
-    fn new(config: Config, instance: Option<Instance>) -> Result<Self, Error> {
+    fn new(mut config: Config, instance: Option<Instance>) -> Result<Self, Error> {
+        config.default_namespace = inheritance::namespace().unwrap_or(config.default_namespace);
         let address = config.cluster_url.authority().map(ToString::to_string).unwrap_or_default();
         Ok(Self {
             client: reconnecting(client_of(config)?),
@@ -63,14 +71,16 @@ impl SeedCluster {
             address,
             namespace: None,
             kubeconfig: None,
+            context: None,
         })
     }
 }
 
-async fn config_of_context(target: &Target) -> Result<Config, Error> {
+/// Returns the configuration, and the name of its context.
+async fn config_of_context(target: &Target) -> Result<(Config, Option<String>), Error> {
     let failed = |error| {
         let error = Error::api("read the kubeconfig", &error);
-        if target.names_context() {
+        if target.selects_context() {
             return error;
         }
         Error::message(format!(
@@ -78,20 +88,24 @@ async fn config_of_context(target: &Target) -> Result<Config, Error> {
              To use a seed cluster that runs elsewhere, select it with --context ({error})"
         ))
     };
-    let kubeconfig =
-        target.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from).map_err(failed)?;
+    let kubeconfig = target
+        .kubeconfig
+        .as_ref()
+        .map_or_else(inheritance::read_kubeconfig, Kubeconfig::read_from)
+        .map_err(failed)?;
     let proxies: Vec<String> =
         kubeconfig.clusters.iter().filter_map(|named| named.cluster.as_ref()?.proxy_url.clone()).collect();
-    let options = KubeConfigOptions {
-        context: target.context.clone().or_else(|| seed_of_current_context(&kubeconfig)),
-        ..KubeConfigOptions::default()
-    };
+    let context = (target.context.clone())
+        .or_else(|| inheritance::context(target))
+        .or_else(|| seed_of_current_context(&kubeconfig))
+        .or_else(|| kubeconfig.current_context.clone());
+    let options = KubeConfigOptions { context, ..KubeConfigOptions::default() };
     let mut config = Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(failed)?;
     // kube compares NO_PROXY with the proxy's address instead of the server's.
     if !config.proxy_url.as_ref().is_some_and(|url| proxies.iter().any(|proxy| url == proxy.as_str())) {
         config.proxy_url = config.proxy_url.take().filter(|_| proxy_of(&config).is_some());
     }
-    Ok(config)
+    Ok((config, options.context))
 }
 
 /// Returns a context of the seed cluster if the current one is that of its child, as it is after `cluster create`.

@@ -30,6 +30,10 @@ impl SearchPath {
         Self(files.into_iter().map(|file| std::path::absolute(&file).unwrap_or(file)).collect())
     }
 
+    pub(crate) fn files(&self) -> &[PathBuf] {
+        &self.0
+    }
+
     /// Returns the files that are not those of instances.
     pub(crate) fn users_files(&self) -> impl Iterator<Item = &Path> {
         self.0.iter().map(PathBuf::as_path).filter(|file| Instance::of_kubeconfig(file).is_none())

@@ -2,6 +2,7 @@
 
 mod condition_log;
 mod deletion;
+mod polling;
 
 use std::{
     collections::BTreeMap,
@@ -29,7 +30,10 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use self::condition_log::{ConditionLog, Line};
-pub(crate) use self::deletion::{after_deletion, until_deleted};
+pub(crate) use self::{
+    deletion::{after_deletion, until_deleted},
+    polling::until_ready,
+};
 use crate::{
     args::Timeout,
     console::Console,

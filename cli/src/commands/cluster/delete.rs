@@ -1,7 +1,7 @@
 //! The command `cluster delete`. It also removes what an earlier deletion has left: pools and a context without their cluster.
 
 use kube::ResourceExt as _;
-use seedbed_crds::{DeletionPolicy, DevCluster, NodePool, lifetime};
+use seedbed_crds::{ClusterClaim, DeletionPolicy, DevCluster, NodePool, lifetime};
 use seedbed_seed::kubeconfig::read_contexts;
 
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
     commands::{contexts, snapshot},
     console::Console,
     error::Error,
-    interrupt,
+    interrupt, members,
     objects::Key,
     seed_cluster::SeedCluster,
     waiting::until_deleted,
@@ -20,11 +20,12 @@ struct Parts {
     key: Key,
     cluster: Option<DevCluster>,
     pools: Vec<NodePool>,
+    claim: Option<ClusterClaim>,
 }
 
 pub(super) async fn delete(seed: &SeedCluster, args: &DeleteArgs, console: &Console) -> Result<(), Error> {
     let (seed, timeout) = (&seed.in_own_namespace(), args.clusters.wait.timeout());
-    let mut all = find(seed, args).await?;
+    let mut all = find(seed, args, console).await?;
     if all.is_empty() {
         console.print_step(
             "unchanged",
@@ -60,6 +61,13 @@ pub(super) async fn delete(seed: &SeedCluster, args: &DeleteArgs, console: &Cons
     contexts::update(seed, console).await?;
     for parts in &all {
         console.print_step(if timeout.is_none() { "requested" } else { "deleted" }, &parts.names());
+        if let Some(pool) = parts.cluster.as_ref().and_then(members::pool) {
+            let text = format!(
+                "ClusterPool {0} replaces its deleted members; `kubectl seedbed pool delete {0}` removes them for good",
+                pool.name
+            );
+            console.print_step("note", &text);
+        }
         if parts.policy() == Some(DeletionPolicy::Snapshot)
             && !timeout.is_none()
             && let Some(text) = snapshot::final_snapshots(seed, &parts.key.name, &[]).await.first()
@@ -70,13 +78,16 @@ pub(super) async fn delete(seed: &SeedCluster, args: &DeleteArgs, console: &Cons
     Ok(())
 }
 
-async fn find(seed: &SeedCluster, args: &DeleteArgs) -> Result<Vec<Parts>, Error> {
-    let (clusters, pools) = (seed.list::<DevCluster>().await?, seed.list::<NodePool>().await?);
+async fn find(seed: &SeedCluster, args: &DeleteArgs, console: &Console) -> Result<Vec<Parts>, Error> {
+    let (mut clusters, pools) = (seed.list::<DevCluster>().await?, seed.list::<NodePool>().await?);
     let contexts = seed.instance.as_ref().map(read_contexts).transpose()?.unwrap_or_default();
     let mut names = args.clusters.names.clone();
     if args.clusters.all {
+        let kept =
+            members::take_unclaimed(&mut clusters, "`kubectl seedbed pool delete` deletes them", console);
         names.extend(clusters.iter().map(kube::ResourceExt::name_any));
         names.extend(pools.iter().map(|pool| pool.spec.cluster_ref.name.clone()));
+        names.retain(|name| !kept.contains(name));
     }
     names.sort();
     names.dedup();
@@ -86,6 +97,7 @@ async fn find(seed: &SeedCluster, args: &DeleteArgs) -> Result<Vec<Parts>, Error
             key: Key::new::<DevCluster>(seed.namespace(), &name),
             cluster: clusters.iter().find(|cluster| cluster.name_any() == name).cloned(),
             pools: pools.iter().filter(|pool| pool.spec.cluster_ref.name == name).cloned().collect(),
+            claim: None,
         };
         if parts.cluster.is_none()
             && parts.pools.is_empty()
@@ -95,6 +107,11 @@ async fn find(seed: &SeedCluster, args: &DeleteArgs) -> Result<Vec<Parts>, Error
                 continue;
             }
             parts.cluster = Some(seed.get(&name).await?);
+        }
+        if let Some(owner) = parts.cluster.as_ref().and_then(members::claim) {
+            let found = seed.api::<ClusterClaim>().get_opt(&owner.name).await;
+            let found = found.map_err(seed.failed("read the claim of the cluster"))?;
+            parts.claim = found.filter(|claim| claim.metadata.uid.as_ref() == Some(&owner.uid));
         }
         all.push(parts);
     }
@@ -127,8 +144,9 @@ impl Parts {
 
     fn names(&self) -> String {
         let cluster = self.cluster.iter().map(|cluster| format!("DevCluster {}", cluster.name_any()));
-        let names: Vec<_> =
-            cluster.chain(self.pools.iter().map(|pool| format!("NodePool {}", pool.name_any()))).collect();
+        let pools = self.pools.iter().map(|pool| format!("NodePool {}", pool.name_any()));
+        let claim = self.claim.iter().map(|claim| format!("ClusterClaim {}", claim.name_any()));
+        let names: Vec<_> = cluster.chain(pools).chain(claim).collect();
         if names.is_empty() {
             format!("the context of {}, which was all that was left", self.key.name)
         } else {
@@ -153,15 +171,26 @@ impl Parts {
                 )
             }
         };
+        let claim = self.claim.as_ref().map(|claim| format!(" with its ClusterClaim {}", claim.name_any()));
         cluster
             .metadata
             .deletion_timestamp
             .is_none()
-            .then(|| format!("Delete {}? {data}.", self.key.qualified()))
+            .then(|| format!("Delete {}{}? {data}.", self.key.qualified(), claim.unwrap_or_default()))
     }
 
-    /// The cluster comes first, because a pool that is deleted before it would drain its nodes.
+    /// The cluster comes before its node pools, because one that is deleted earlier would drain its nodes.
     async fn request(&mut self, seed: &SeedCluster) -> Result<(), Error> {
+        if self.cluster.as_ref().is_some_and(members::is_unclaimed) {
+            let latest = seed.api::<DevCluster>().get_opt(&self.key.name).await;
+            if latest.map_err(seed.failed("read the cluster"))?.as_ref().and_then(members::claim).is_some() {
+                return Err(self.unfinished("not deleted, because it was claimed in the meantime"));
+            }
+        }
+        // A claim without its cluster would be stalled forever. If the command ends here, the cluster follows its claim.
+        if let Some(claim) = &self.claim {
+            seed.delete(claim).await?;
+        }
         // The question can stay open for a long time, in which the policy can change.
         if let Some(cluster) = &mut self.cluster
             && let Some(latest) = seed.delete(cluster).await?

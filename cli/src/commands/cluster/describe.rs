@@ -15,6 +15,7 @@ use crate::{
     console::Console,
     daemons::publish_ports,
     error::Error,
+    members,
     objects::{HasState, Key, State},
     output::itemized,
     seed_cluster::SeedCluster,
@@ -68,6 +69,9 @@ pub(super) async fn describe(
         );
     }
     console.print(&aligned(&family.tree().to_string()));
+    if let Some(text) = members::describe(&family.cluster) {
+        console.print_paragraph(&format!("\n{text}"));
+    }
     let ports = publish_ports::describe(&family.cluster, seed.instance.is_some());
     if !ports.is_empty() {
         console.print(&format!("\nPort {}", ports.join("\nPort ")));

@@ -5,21 +5,21 @@ mod create;
 mod delete;
 mod describe;
 mod power;
-mod requested;
+pub(super) mod preparation;
+pub(super) mod requested;
+mod run;
+
+use std::process::ExitCode;
 
 use seedbed_crds::{ClusterPowerState, DevCluster};
 
-use super::{
-    snapshot,
-    tables::{Columns, rows},
-};
+use super::{snapshot, tables};
 use crate::{
-    args::{ClusterCommand, ListArgs, Target},
+    args::{ClusterCommand, Target},
     console::Console,
     daemons::publish_ports,
     error::Error,
     objects::Key,
-    output::{View, table},
     seed_cluster::SeedCluster,
 };
 
@@ -27,16 +27,22 @@ pub(super) async fn cluster(
     target: &Target,
     command: &ClusterCommand,
     console: &Console,
-) -> Result<(), Error> {
+) -> Result<ExitCode, Error> {
     let seed = || SeedCluster::select(target);
-    match command {
+    let result = match command {
+        ClusterCommand::Run(args) => return Box::pin(run::run(target, args, console)).await,
         ClusterCommand::Create(args) => create::create(target, args, console).await,
-        ClusterCommand::List(args) => list(&seed().await?, *args, console).await,
+        ClusterCommand::List(args) => {
+            let if_none = "No clusters found. Create one with `kubectl seedbed cluster create NAME`.";
+            tables::list::<DevCluster>(&seed().await?, *args, if_none, console).await
+        }
         ClusterCommand::Describe { name, output } => {
             describe::describe(&seed().await?, name, *output, console).await
         }
         ClusterCommand::Delete(args) => delete::delete(&seed().await?, args, console).await,
-        ClusterCommand::Kubeconfig { name } => kubeconfig(&seed().await?, name, console).await,
+        ClusterCommand::Kubeconfig { name } => {
+            kubeconfig(&seed().await?, name).await.map(|text| console.print(text.trim_end()))
+        }
         ClusterCommand::AuditLog { name, tail } => {
             Box::pin(audit_log::print(&seed().await?, name, *tail, console)).await
         }
@@ -48,29 +54,14 @@ pub(super) async fn cluster(
         ClusterCommand::Wake(args) => {
             power::set_power(&seed().await?, args, ClusterPowerState::Running, console).await
         }
-    }
+    };
+    result.map(|()| ExitCode::SUCCESS)
 }
 
-async fn list(seed: &SeedCluster, args: ListArgs, console: &Console) -> Result<(), Error> {
-    let seed = &if args.all_namespaces { seed.in_all_namespaces() } else { seed.clone() };
-    if let Some(format) = args.view.and_then(View::format) {
-        return console.print_objects(format, &seed.list::<DevCluster>().await?);
-    }
-    match rows::<DevCluster>(seed, if args.view.is_some() { Columns::Wide } else { Columns::Usual }).await? {
-        Some(rows) => console.print(&table(rows.into_iter().skip(args.no_headers.into()))),
-        None => {
-            console.print_error("No clusters found. Create one with `kubectl seedbed cluster create NAME`.");
-        }
-    }
-    Ok(())
-}
-
-async fn kubeconfig(seed: &SeedCluster, name: &str, console: &Console) -> Result<(), Error> {
+async fn kubeconfig(seed: &SeedCluster, name: &str) -> Result<String, Error> {
     let cluster: DevCluster = seed.get(name).await?;
-    let text = seed.kubeconfig(&cluster).await?.ok_or_else(|| Error::Unfinished {
+    seed.kubeconfig(&cluster).await?.ok_or_else(|| Error::Unfinished {
         object: Key::of(&cluster).for_kubectl(),
         message: format!("it has no kubeconfig yet; `kubectl seedbed cluster describe {name}` shows why"),
-    })?;
-    console.print(text.trim_end());
-    Ok(())
+    })
 }

@@ -18,7 +18,7 @@ use crate::{
     args::{ClustersArgs, Timeout},
     console::Console,
     error::Error,
-    interrupt,
+    interrupt, members,
     objects::Key,
     seed_cluster::SeedCluster,
 };
@@ -33,8 +33,21 @@ pub(super) async fn set_power(
 ) -> Result<(), Error> {
     let (api, timeout) = (seed.api::<DevCluster>(), args.wait.timeout());
     let mut clusters = if args.all { seed.in_own_namespace().list().await? } else { Vec::new() };
+    members::take_unclaimed(
+        &mut clusters,
+        "spec.running of the pool decides which of them hibernate",
+        console,
+    );
     for name in &args.names {
-        clusters.push(seed.get::<DevCluster>(name).await?);
+        let cluster: DevCluster = seed.get(name).await?;
+        if let Some(pool) = members::pool(&cluster) {
+            return Err(Error::message(format!(
+                "{} is an unclaimed member of ClusterPool {}, which would undo the change: set spec.running of the pool instead",
+                Key::of(&cluster).described(),
+                pool.name
+            )));
+        }
+        clusters.push(cluster);
     }
     if let Some(paused) = clusters.iter().find(|cluster| cluster.spec.paused) {
         return Err(Error::message(format!(

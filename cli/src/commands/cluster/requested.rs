@@ -1,4 +1,4 @@
-//! The cluster that the flags and the configuration file of `cluster create` describe.
+//! The cluster that the flags and the configuration file of a command describe.
 
 use std::{
     fs::{self, File},
@@ -6,11 +6,11 @@ use std::{
     path::Path,
 };
 
-use seedbed_crds::CniType;
+use seedbed_crds::{BuiltInAddon, CniType};
 use serde_json::{Value, json};
 
 use crate::{
-    args::CreateArgs,
+    args::TemplateArgs,
     blueprint::{Blueprint, push},
     console::Console,
     error::Error,
@@ -18,7 +18,29 @@ use crate::{
     translate::{Computer, MAX_BYTES, NodeCounts, follow_mounts, is_of_k3s, translate},
 };
 
-pub(super) fn from_file(file: &Path, args: &CreateArgs, console: &Console) -> Result<Blueprint, Error> {
+/// Returns the cluster, and the version that the user wants for it.
+pub(crate) fn requested(
+    args: &TemplateArgs,
+    console: &Console,
+) -> Result<(Blueprint, Option<Wanted>), Error> {
+    let blueprint = match &args.config {
+        Some(file) => from_file(file, args, console)?,
+        None => Blueprint {
+            spec: json!({"addons": BuiltInAddon::DEFAULTS.map(|addon| json!({"name": addon.name()}))}),
+            ..Blueprint::default()
+        },
+    };
+    let blueprint = with_flags(blueprint, args, console)?;
+    let wanted = match (args.version, &blueprint.version) {
+        (None, Some(text)) => Some(text.parse().map_err(|expected: String| {
+            Error::message(format!("invalid Kubernetes version \"{text}\" in the config file: {expected}; choose another version with --version"))
+        })?),
+        (wanted, _) => wanted,
+    };
+    Ok((blueprint, wanted))
+}
+
+fn from_file(file: &Path, args: &TemplateArgs, console: &Console) -> Result<Blueprint, Error> {
     let read = |source: &mut dyn Read| io::read_to_string(source.take(MAX_BYTES as u64 + 1));
     let text = if file == "-" {
         read(&mut io::stdin())
@@ -56,7 +78,7 @@ pub(super) fn from_file(file: &Path, args: &CreateArgs, console: &Console) -> Re
 }
 
 /// Creates the directories of mounts that do not exist yet, as Docker does.
-pub(super) fn create_directories(blueprint: &Blueprint, console: &Console) -> Result<(), Error> {
+pub(crate) fn create_directories(blueprint: &Blueprint, console: &Console) -> Result<(), Error> {
     for path in blueprint.mounts().into_iter().map(|mount| mount.host_path) {
         if !Path::new(&path).is_dir() {
             fs::create_dir_all(&path).map_err(Error::file("create the directory", &path))?;
@@ -67,11 +89,7 @@ pub(super) fn create_directories(blueprint: &Blueprint, console: &Console) -> Re
 }
 
 /// Applies the flags, and says what the mounts mean for volumes.
-pub(super) fn with_flags(
-    blueprint: Blueprint,
-    args: &CreateArgs,
-    console: &Console,
-) -> Result<Blueprint, Error> {
+fn with_flags(blueprint: Blueprint, args: &TemplateArgs, console: &Console) -> Result<Blueprint, Error> {
     let mut blueprint = apply_flags(blueprint, args)?;
     for path in args.mounts.iter().filter_map(|mount| mount["nodePath"].as_str()) {
         if is_of_k3s(Path::new(path)) {
@@ -86,8 +104,7 @@ pub(super) fn with_flags(
     Ok(blueprint)
 }
 
-fn apply_flags(mut blueprint: Blueprint, args: &CreateArgs) -> Result<Blueprint, Error> {
-    blueprint.name = args.name.clone().or_else(|| args.name_flag.clone()).or(blueprint.name);
+fn apply_flags(mut blueprint: Blueprint, args: &TemplateArgs) -> Result<Blueprint, Error> {
     if let Some(image) = &args.image {
         let refused = |text: String| Error::Finding { topic: "--image", text };
         let version = version_of_image(image).map_err(|text| refused(text.to_owned()))?;
@@ -165,7 +182,7 @@ mod tests {
     fn with(blueprint: Blueprint, flags: &str) -> Result<Blueprint, Error> {
         let cli = Cli::parse_from(format!("x cluster create {flags}").split(' '));
         let Command::Cluster(ClusterCommand::Create(args)) = cli.command else { panic!("another command") };
-        with_flags(blueprint, &args, &Console::new(false))
+        with_flags(blueprint, &args.template, &Console::new(false))
     }
 
     #[test]
@@ -181,10 +198,7 @@ mod tests {
             with(file, "dev --workers 3 --memory 4Gi --no-default-addons --addon b -p 80:81 --cni Flannel")
                 .unwrap();
         let machine = json!({"memory": "4Gi"});
-        assert_eq!(
-            (found.name.as_deref(), &found.pools),
-            (Some("dev"), &vec![json!({"replicas": 3, "machine": machine})])
-        );
+        assert_eq!(found.pools, [json!({"replicas": 3, "machine": machine})]);
         let expected = json!({
             "addons": [{"name": "b"}], "ports": [{"hostPort": 80, "port": 81}], "cni": {"type": "Flannel"}, "controlPlane": {"machine": machine},
         });

@@ -9,7 +9,6 @@ use std::{
 };
 
 use kube::ResourceExt;
-use seedbed_crds::DevCluster;
 use seedbed_seed::{
     DEFAULT_NAME, Instance, Outcome,
     kubeconfig::{self, ClusterAccess, ContextSelection},
@@ -20,6 +19,7 @@ use crate::{
     args::ContextsArgs,
     console::Console,
     error::Error,
+    members,
     objects::Key,
     seed_cluster::SeedCluster,
     user_kubeconfig::{Contexts, SearchPath, Written, has_contexts},
@@ -218,7 +218,7 @@ async fn children(
     existing: &[String],
     console: &Console,
 ) -> Result<Vec<ClusterAccess>, Error> {
-    let mut clusters = seed.list::<DevCluster>().await?;
+    let mut clusters = members::lasting(seed, seed.list().await?).await;
     clusters.sort_by_key(ResourceExt::creation_timestamp);
     let keys: Vec<_> = clusters.iter().map(Key::of).collect();
     let mut children = Vec::new();
@@ -283,6 +283,8 @@ pub(super) fn remove(seed: &str, files: &[PathBuf], console: &Console) -> Result
 
 #[cfg(test)]
 mod tests {
+    use seedbed_crds::DevCluster;
+
     use super::*;
 
     #[test]

@@ -54,7 +54,7 @@ pub(crate) async fn clone(seed: &SeedCluster, args: &CloneArgs, console: &Consol
     let (cluster, deleted) = Box::pin(cloning.create_objects()).await?;
     let key = Key::of(&cluster);
     if timeout.is_none() {
-        return unfinished::finish(seed, &key.name).await;
+        return unfinished::finish::<DevCluster>(seed, &key.name).await;
     }
     let pools = seed.list::<NodePool>().await?;
     let pools = pools.iter().filter(|pool| pool.spec.cluster_ref.name == key.name).map(Key::of);
@@ -65,7 +65,7 @@ pub(crate) async fn clone(seed: &SeedCluster, args: &CloneArgs, console: &Consol
         until_deleted(seed, snapshot, timeout, console).await?;
     }
     let hint = contexts::add(seed, &key, console).await?;
-    unfinished::finish(seed, &key.name).await?;
+    unfinished::finish::<DevCluster>(seed, &key.name).await?;
     console.print_step("ready", &format!("{}; {hint}", key.qualified()));
     Ok(())
 }
@@ -75,7 +75,7 @@ impl Cloning<'_> {
     async fn create_objects(&self) -> Result<(DevCluster, Vec<ClusterSnapshot>), Error> {
         let Self { seed, args, request, console, .. } = self;
         after_deletion(seed, &args.name, self.timeout, console).await?;
-        let (cluster, _hold) = match request.begun(seed, &args.name).await? {
+        let (cluster, _hold) = match request.begun::<DevCluster>(seed, &args.name).await? {
             Some(cluster) => {
                 console.print_step("continuing", &format!("DevCluster {}", args.name));
                 (cluster, interrupt::hold())
@@ -137,30 +137,7 @@ impl Cloning<'_> {
     /// Ctrl-C has to wait from then on, until the pools exist too.
     async fn create_cluster(&self, snapshot: &ClusterSnapshot) -> Result<(DevCluster, Hold), Error> {
         let (Self { seed, options, .. }, name) = (self, &self.args.name);
-        let (contents, _) = contents(seed, snapshot).await?;
-        let mut cluster = options.cluster(&contents, &snapshot.name_any(), name);
-        if let Some(why) = contents.mismatch(&cluster.spec, &contents.host) {
-            let (object, message) = if contents.is_partial() {
-                (Key::of(snapshot).for_kubectl(), why)
-            } else {
-                (format!("the clone {name}"), format!("{why}: set --node-cidr"))
-            };
-            return Err(Error::Unfinished { object, message });
-        }
-        let pools = self.pools(&contents);
-        let machines =
-            pools.iter().map(|pool| &pool.spec.machine).chain([&cluster.spec.control_plane.machine]);
-        let mounts: Vec<_> = machines.flat_map(|machine| machine.mounts.clone()).collect();
-        check_mounts(seed, &contents.host, &mounts, !options.mounts.is_empty()).await?;
-        let existing = seed.list::<NodePool>().await?;
-        if let Some(taken) =
-            existing.iter().find(|found| pools.iter().any(|pool| pool.name_any() == found.name_any()))
-        {
-            return Err(Error::message(format!(
-                "the clone needs NodePool \"{}\", which already exists: choose another name for the clone, or delete that node pool",
-                taken.name_any()
-            )));
-        }
+        let (contents, mut cluster, pools) = checked_objects(seed, options, snapshot, name).await?;
         self.request.mark(&mut cluster);
         let hold = interrupt::hold();
         let cluster = create(seed, &cluster).await?;
@@ -173,16 +150,8 @@ impl Cloning<'_> {
         Ok((cluster, hold))
     }
 
-    fn pools(&self, contents: &Contents) -> Vec<NodePool> {
-        contents
-            .pools
-            .iter()
-            .map(|(old, spec)| self.options.pool(contents, old, spec, &self.args.name))
-            .collect()
-    }
-
     async fn create_pools(&self, snapshot: &ClusterSnapshot) -> Result<(), Error> {
-        for pool in self.pools(&stored(self.seed, snapshot).await?.0) {
+        for pool in pools(&self.options, &stored(self.seed, snapshot).await?.0, &self.args.name) {
             create_or_join(self.seed, &pool, |found| found.spec.cluster_ref == pool.spec.cluster_ref).await?;
         }
         Ok(())
@@ -195,6 +164,43 @@ impl Cloning<'_> {
         let patched = api.patch(&snapshot.name_any(), &PatchParams::default(), &Patch::Merge(patch)).await;
         patched.map(drop).map_err(self.seed.failed("keep the snapshot"))
     }
+}
+
+/// Returns what the snapshot contains, and the objects of its clone with this name. Fails if that clone cannot start.
+pub(crate) async fn checked_objects(
+    seed: &SeedCluster,
+    options: &CloneOptions,
+    snapshot: &ClusterSnapshot,
+    name: &str,
+) -> Result<(Contents, DevCluster, Vec<NodePool>), Error> {
+    let (contents, _) = contents(seed, snapshot).await?;
+    let cluster = options.cluster(&contents, &snapshot.name_any(), name);
+    if let Some(why) = contents.mismatch(&cluster.spec, &contents.host) {
+        let (object, message) = if contents.is_partial() {
+            (Key::of(snapshot).for_kubectl(), why)
+        } else {
+            (format!("the clone {name}"), format!("{why}: set --node-cidr"))
+        };
+        return Err(Error::Unfinished { object, message });
+    }
+    let pools = pools(options, &contents, name);
+    let machines = pools.iter().map(|pool| &pool.spec.machine).chain([&cluster.spec.control_plane.machine]);
+    let mounts: Vec<_> = machines.flat_map(|machine| machine.mounts.clone()).collect();
+    check_mounts(seed, &contents.host, &mounts, !options.mounts.is_empty()).await?;
+    let existing = seed.list::<NodePool>().await?;
+    if let Some(taken) =
+        existing.iter().find(|found| pools.iter().any(|pool| pool.name_any() == found.name_any()))
+    {
+        return Err(Error::message(format!(
+            "the clone needs NodePool \"{}\", which already exists: choose another name for the clone, or delete that node pool",
+            taken.name_any()
+        )));
+    }
+    Ok((contents, cluster, pools))
+}
+
+fn pools(options: &CloneOptions, contents: &Contents, clone: &str) -> Vec<NodePool> {
+    contents.pools.iter().map(|(old, spec)| options.pool(contents, old, spec, clone)).collect()
 }
 
 fn options(args: &CloneArgs) -> CloneOptions {

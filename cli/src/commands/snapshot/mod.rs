@@ -9,11 +9,12 @@ mod restore;
 mod take;
 mod transfer;
 
-pub(super) use clone::clone;
+pub(super) use clone::{checked_objects, clone};
 pub(super) use deleted::final_snapshots;
 use kube::ResourceExt;
 use objects::delete;
-use seedbed_crds::{ClusterSnapshot, conditions::condition};
+use seedbed_crds::{ClusterPool, ClusterSnapshot, conditions::condition};
+pub(super) use take::take_new;
 
 use crate::{
     args::{ListArgs, SnapshotCommand},
@@ -63,6 +64,7 @@ pub(super) async fn snapshot(
                     Some(seed.get(name).await?)
                 });
             }
+            warn_of_pools(seed, &snapshots, console).await;
             delete(seed, &snapshots, wait.timeout(), console).await?;
             let step = if wait.timeout().is_none() { "requested" } else { "deleted" };
             for snapshot in &snapshots {
@@ -75,6 +77,23 @@ pub(super) async fn snapshot(
         }
         SnapshotCommand::Import { file, name } => {
             transfer::import(seed, file, name.as_deref(), console).await
+        }
+    }
+}
+
+/// Names the cluster pools that need one of the snapshots. That is no error, because a job that renews a snapshot deletes it first.
+async fn warn_of_pools(seed: &SeedCluster, snapshots: &[ClusterSnapshot], console: &Console) {
+    // A user who may not read cluster pools can still delete snapshots.
+    for pool in seed.in_own_namespace().list::<ClusterPool>().await.unwrap_or_default() {
+        if let Some(source) = &pool.spec.snapshot_ref
+            && snapshots.iter().any(|snapshot| snapshot.name_any() == source.name)
+        {
+            let text = format!(
+                "ClusterPool {} cannot create members until a snapshot with the name {} exists again",
+                pool.name_any(),
+                source.name
+            );
+            console.print_step("warning", &text);
         }
     }
 }

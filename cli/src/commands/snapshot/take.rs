@@ -48,6 +48,19 @@ pub(super) async fn create(
     until_complete(seed, &name, timeout, console).await.map(drop)
 }
 
+/// Takes a snapshot whose name is free, and waits for it. Unlike the command, it leaves signals to the caller.
+pub(crate) async fn take_new(
+    seed: &SeedCluster,
+    cluster: &str,
+    name: &str,
+    expire_after: kube::core::Duration,
+    timeout: Timeout,
+    console: &Console,
+) -> Result<(), Error> {
+    super::objects::create(seed, &prepare(seed, cluster, name, Some(expire_after), console).await?).await?;
+    until_complete(seed, name, timeout, console).await.map(drop)
+}
+
 /// Returns the object for a snapshot of a cluster that exists.
 pub(super) async fn prepare(
     seed: &SeedCluster,

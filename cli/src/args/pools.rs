@@ -1,0 +1,69 @@
+//! The commands and flags for cluster pools.
+
+use clap::{Args, Subcommand};
+
+use super::{ListArgs, OutputArgs, TemplateArgs, WaitArgs, names, template::TEMPLATE};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum PoolCommand {
+    /// Create a cluster pool (a `ClusterPool`), and wait until it is full.
+    ///
+    /// The clusters of the pool are its members. With --from, they are clones of a snapshot, and share its keys. Otherwise,
+    /// they are created from the same flags and config files as with `cluster create`, except that they cannot publish
+    /// ports.
+    ///
+    /// `cluster run --pool NAME` or a `ClusterClaim` takes one member, and the pool then creates another one.
+    Create(Box<PoolCreateArgs>),
+    /// List the cluster pools.
+    #[command(visible_aliases = ["ls", "get"])]
+    List(ListArgs),
+    /// Delete cluster pools with their unclaimed members. Claimed clusters stay until their claims are deleted or expire.
+    #[command(visible_alias = "rm")]
+    Delete(PoolDeleteArgs),
+}
+
+#[derive(Debug, Args)]
+// The command rejects this flag with the reason, which clap would not give for an unknown flag.
+#[command(mut_arg("ports", |flag| flag.hide(true)))]
+pub(crate) struct PoolCreateArgs {
+    /// Name of the cluster pool.
+    #[arg(value_parser = names::pool)]
+    pub(crate) name: String,
+    /// Make the members clones of this snapshot. The flags that describe a cluster cannot be used with this flag.
+    #[arg(long, value_name = "snapshot/NAME", value_parser = names::prefixed_snapshot, conflicts_with = TEMPLATE)]
+    pub(crate) from: Option<String>,
+    /// The number of unclaimed members to keep. With 0, the pool creates a cluster only when a claim waits.
+    #[arg(long, value_name = "COUNT", default_value_t = 1)]
+    pub(crate) size: u16,
+    /// How many of the unclaimed members keep running. The others hibernate, and wake when they are claimed. Default: all.
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) running: Option<u16>,
+    /// The limit on the number of members, including the claimed ones. By default, only the capacity of the hosts limits
+    /// it.
+    #[arg(long, value_name = "COUNT")]
+    pub(crate) max_size: Option<u16>,
+    #[command(flatten)]
+    pub(crate) template: TemplateArgs,
+    /// Validate the `ClusterPool` without creating it. Add `-o yaml` to print its manifest.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) wait: WaitArgs<45>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct PoolDeleteArgs {
+    /// Names of the cluster pools.
+    #[arg(value_name = "POOL", value_parser = names::pool, required_unless_present = "all")]
+    pub(crate) names: Vec<String>,
+    /// Delete all cluster pools in the namespace.
+    #[arg(long, short, conflicts_with = "names")]
+    pub(crate) all: bool,
+    /// Do not fail if a cluster pool does not exist.
+    #[arg(long)]
+    pub(crate) ignore_not_found: bool,
+    #[command(flatten)]
+    pub(crate) wait: WaitArgs<15>,
+}
