@@ -9,6 +9,8 @@ mod instance;
 mod interruptions;
 #[path = "commands/kubeconfig.rs"]
 mod kubeconfig;
+#[path = "commands/pools/mod.rs"]
+mod pools;
 #[path = "commands/relay.rs"]
 mod relay;
 #[path = "commands/simulated.rs"]
@@ -25,6 +27,7 @@ fn is_slow_suite() -> bool {
 fn main() -> ExitCode {
     let mut cases = interruptions::cases();
     cases.extend(kubeconfig::cases());
+    cases.extend(pools::cases());
     cases.extend(instance::cases());
     let options = EnvironmentOptions { simulated: true, ..EnvironmentOptions::default() };
     // The cases mostly wait for simulated machines, each in a namespace of its own.

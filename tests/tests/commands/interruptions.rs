@@ -20,6 +20,8 @@ use crate::{
 
 const CREATE: &str = "cluster create a --version 1.35 --workers 1 --no-default-addons";
 const DELETE: &str = "cluster delete a";
+const CREATE_POOL: &str = "pool create ci --version 1.35 --no-default-addons";
+const DELETE_POOL: &str = "pool delete ci";
 
 #[derive(Clone, Copy)]
 struct Row {
@@ -42,7 +44,7 @@ const NETWORK: &[&str] = &["/spec/network"];
 const VERSIONS: &[&str] = &["/spec/version", "VersionDrift"];
 const EXISTS: Option<&str> = Some("already exists");
 
-const ROWS: [Row; 20] = [
+const ROWS: [Row; 22] = [
     Row {
         command: "upgrade start a --version 1.36 --soak 1s",
         setup: &[],
@@ -133,6 +135,21 @@ const ROWS: [Row; 20] = [
     },
     Row { command: "node kill a-workers-0", ..ON_CLUSTER },
     Row { command: "node reboot a-workers-0", ..ON_CLUSTER },
+    Row {
+        command: CREATE_POOL,
+        setup: &[],
+        after: &[DELETE_POOL],
+        fields: &["Ready", "/metadata/annotations/seedbed.dev~1unfinished-command", "/status/available"],
+        refusal: EXISTS,
+        ..ON_CLUSTER
+    },
+    Row {
+        command: DELETE_POOL,
+        setup: &[],
+        before: &[CREATE_POOL],
+        refusal: Some("not found in namespace"),
+        ..ON_CLUSTER
+    },
 ];
 
 /// The rows of `make test`. `make e2e` runs all.
@@ -140,11 +157,11 @@ const QUICK: [&str; 4] = [CREATE, DELETE, "snapshot create a good", "snapshot re
 
 /// Commands that change nothing, or only what the user's own program does.
 const READERS: &str = "doctor, shell, run, status, check, version, completion, cluster list, cluster describe, cluster kubeconfig, \
-    cluster audit-log, cluster forward, upgrade plan, snapshot list, node shell, node logs, node console, image list, release list, release serve";
+    cluster audit-log, cluster forward, pool list, upgrade plan, snapshot list, node shell, node logs, node console, image list, release list, release serve";
 
-/// Commands that a unit test interrupts, or an end-to-end case in `e2e/commands` or `e2e/snapshots`.
+/// Commands that a unit test interrupts, or a case in `pools`, or an end-to-end case in `e2e/commands` or `e2e/snapshots`.
 const ELSEWHERE: &str = "snapshot export, snapshot import, image load, image remove, addon load, release add, release build, \
-    gitops init, support-bundle";
+    gitops init, support-bundle, cluster run";
 
 /// `approve` makes one write that is the same each time. The others change the computer on which the test would run.
 const NOT_INTERRUPTED: &str = "approve, host setup, trust";
@@ -237,7 +254,7 @@ async fn survives(ctx: TestContext, number: usize, row: Row) {
         [(); 2].map(|()| terminal.spawn(row.command)).map(|child| child.wait_with_output().unwrap());
     let is_done = outputs.iter().any(|output| output.status.success());
     terminal.check("twice at once", &outputs, is_done, &expected).await;
-    terminal.run_all(&["cluster delete --all"]);
+    terminal.run_all(&["pool delete --all", "cluster delete --all"]);
 }
 
 impl Terminal {
@@ -283,12 +300,19 @@ impl Terminal {
     /// Describes the objects. Names with a time or a hash count as one.
     async fn state(&self) -> BTreeSet<String> {
         let mut lines = BTreeSet::new();
-        for kind in ["DevCluster", "NodePool", "DevMachine", "ClusterSnapshot"] {
+        for kind in ["DevCluster", "NodePool", "DevMachine", "ClusterSnapshot", "ClusterPool"] {
             for object in self.objects.list(kind, "").await {
                 let full_name = object["metadata"]["name"].as_str().unwrap();
-                let name = full_name.split("-20").next().unwrap();
+                let name = if full_name.starts_with("ci-") {
+                    "of ci"
+                } else {
+                    full_name.split("-20").next().unwrap()
+                };
                 // The operator removes the temporary snapshot of a clone.
-                if name != full_name && object["metadata"]["deletionTimestamp"].is_string() {
+                if kind == "ClusterSnapshot"
+                    && name != full_name
+                    && object["metadata"]["deletionTimestamp"].is_string()
+                {
                     continue;
                 }
                 let field = |field: &&str| match object.pointer(field) {

@@ -2,10 +2,10 @@
 
 use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
-    access, addons, charts, commands, control_plane_settings, creation, data_loss, deletion, disks, docs,
-    gitops, high_availability, hypervisor, images, install, instances, manifests, memory, mishaps,
-    network_policies, outages, pod_networks, secrets, settings, snapshots, takeover, upgrades, user_data,
-    workers, workloads,
+    access, action, addons, charts, commands, control_plane_settings, creation, data_loss, deletion, disks,
+    docs, gitops, high_availability, hypervisor, images, install, instances, manifests, memory, mishaps,
+    network_policies, outages, pod_networks, pools, secrets, settings, snapshots, takeover, upgrades,
+    user_data, workers, workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -109,6 +109,10 @@ fn alone() -> Vec<Case> {
         [Commands] "commands: load images, and look into a node", Instance => commands::images_and_nodes_are_managed;
         [Commands] "commands: use kind config files, also without an instance", Instance => commands::kind_files_work;
         [Commands] "commands: downloads survive interruptions", Instance => commands::downloads_survive_interruptions;
+        [Commands] "GitHub Action: jobs get a new, an imported and a claimed cluster", Nothing => action::jobs_get_clusters;
+        [Commands] "pools: claims and test runs get clones of a snapshot", BareInstance => pools::claims_and_runs_get_clones;
+        [Commands] "pools: a killed run expires, and a claim wakes a member", Instance => pools::killed_run_expires_and_claim_wakes_a_member;
+        [Bench] "benchmark: claims of real clusters", BareInstance => pools::benchmark;
         [Commands] "mishaps: everyday mistakes are explained", BareInstance => mishaps::are_explained;
         [Commands] "mishaps: a sealed Secret blocks encryption", BareInstance => mishaps::sealed_secret_blocks_encryption;
         [Commands] "access: pods reach mounts and host aliases", Instance => access::pods_reach_mounts_and_aliases;

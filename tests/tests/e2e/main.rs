@@ -11,6 +11,7 @@
 )]
 
 mod access;
+mod action;
 mod addons;
 mod background_writer;
 mod catalog;
@@ -38,6 +39,7 @@ mod network_policies;
 mod outages;
 mod outside;
 mod pod_networks;
+mod pools;
 mod secrets;
 mod settings;
 mod snapshots;
