@@ -1,6 +1,6 @@
 //! API objects as users write them, with the defaults of their schemas.
 
-use seedbed_crds::{ClusterUpgrade, DevCluster, HypervisorHost, KubernetesRelease, NodePool};
+use seedbed_crds::{ClusterPool, ClusterUpgrade, DevCluster, HypervisorHost, KubernetesRelease, NodePool};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -28,6 +28,24 @@ pub fn pool(name: &str, cluster: &str, replicas: u64) -> Value {
             "machine": {"cpus": 2, "memory": "2Gi", "disk": "20Gi"},
         },
     }))
+}
+
+/// Returns a cluster pool whose members have one node with 2Gi of memory.
+pub fn cluster_pool(name: &str, version: &str, size: u64) -> Value {
+    let control_plane = json!({"replicas": 1, "machine": {"cpus": 2, "memory": "2Gi", "disk": "20Gi"}});
+    with_defaults::<ClusterPool>(json!({
+        "apiVersion": "seedbed.dev/v1alpha1", "kind": "ClusterPool", "metadata": {"name": name},
+        "spec": {"size": size, "template": {"spec": {"version": version, "controlPlane": control_plane}}},
+    }))
+}
+
+/// Returns the value of `spec.template.nodePools` for the node pool `workers`.
+pub fn node_pool_templates(replicas: u64) -> Value {
+    json!({"workers": {"replicas": replicas, "machine": {"cpus": 2, "memory": "2Gi", "disk": "20Gi"}}})
+}
+
+pub fn claim(name: &str, cluster_pool: &str) -> Value {
+    json!({"kind": "ClusterClaim", "metadata": {"name": name}, "spec": {"poolRef": {"name": cluster_pool}}})
 }
 
 /// Returns an upgrade with `dryRun`, which is only planned.

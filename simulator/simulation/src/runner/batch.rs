@@ -21,18 +21,20 @@ pub struct BatchRun {
     seeds: u64,
     from: u64,
     jobs: usize,
+    has_cluster_pools: bool,
 }
 
 impl BatchRun {
     /// Parses the command line arguments.
     pub fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Self, String> {
         let jobs = thread::available_parallelism().map_or(1, usize::from);
-        let mut batch = Self { seeds: 100, from: 0, jobs };
+        let mut batch = Self { seeds: 100, from: 0, jobs, has_cluster_pools: false };
         while let Some(argument) = arguments.next() {
             match argument.as_str() {
                 "--seeds" => batch.seeds = number("--seeds", arguments.next())?,
                 "--from" => batch.from = number("--from", arguments.next())?,
                 "--jobs" => batch.jobs = number("--jobs", arguments.next())?,
+                "--cluster-pools" => batch.has_cluster_pools = true,
                 other => return Err(format!("unknown argument {other}")),
             }
         }
@@ -55,7 +57,8 @@ impl BatchRun {
                             return;
                         }
                         let seed = self.from.wrapping_add(index);
-                        let single = SingleRun::of(seed);
+                        let single =
+                            SingleRun { has_cluster_pools: self.has_cluster_pools, ..SingleRun::of(seed) };
                         let result = if index.is_multiple_of(REPEAT_EVERY) {
                             simulate_repeatedly(&single)
                         } else {
@@ -65,7 +68,7 @@ impl BatchRun {
                         if let Some(problem) = &result.problem {
                             println!("seed {seed}: {problem}");
                             let mut failed = failed.lock();
-                            failed.push((seed, result));
+                            failed.push((single, result));
                         }
                         if count.is_multiple_of(100) {
                             println!("{count} of {}: {}", self.seeds, rate(count, started.elapsed()));
@@ -75,9 +78,9 @@ impl BatchRun {
             }
         });
         let mut failed = failed.into_inner();
-        failed.sort_by_key(|(seed, _)| *seed);
-        for (seed, result) in failed.iter().take(usize::try_from(MAX_SHRUNK).unwrap_or_default()) {
-            shrink::report(*seed, result);
+        failed.sort_by_key(|(single, _)| single.seed);
+        for (single, result) in failed.iter().take(usize::try_from(MAX_SHRUNK).unwrap_or_default()) {
+            shrink::report(single, result);
         }
         let failures = failed.len() as u64;
         let word = if failures == 0 { "ok" } else { "FAILED" };

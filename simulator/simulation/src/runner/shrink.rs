@@ -12,11 +12,15 @@ const TIME_LIMIT: Duration = Duration::from_mins(2);
 const LOG_LINES: usize = 60;
 
 /// Prints a failure, the command that reproduces it, and the smallest schedule that still fails.
-pub(super) fn report(seed: u64, result: &RunResult) {
-    let problem = result.problem.clone().unwrap_or_default();
+pub(super) fn report(run: &SingleRun, result: &RunResult) {
+    let (seed, problem) = (run.seed, result.problem.clone().unwrap_or_default());
     println!("\n==== seed {seed}: {problem}");
-    println!("reproduce with: make simulate SEEDS=1 FROM={seed} VERBOSE=1");
-    let smallest = shrink(seed, result);
+    if run.has_cluster_pools {
+        println!("reproduce with: seedbed-sim {} --script --log --operator-log", run.arguments().join(" "));
+    } else {
+        println!("reproduce with: make simulate SEEDS=1 FROM={seed} VERBOSE=1");
+    }
+    let smallest = shrink(run, result);
     println!("smallest failing schedule: seedbed-sim {}", smallest.arguments().join(" "));
     if let Ok((text, _)) = output(command(&smallest, &["--script", "--log"])) {
         let (schedule, log) = text.split_once("\n\n").unwrap_or((&text, ""));
@@ -32,14 +36,14 @@ pub(super) fn report(seed: u64, result: &RunResult) {
 }
 
 /// Returns the smallest schedule that was found within the time limit.
-fn shrink(seed: u64, result: &RunResult) -> SingleRun {
+fn shrink(run: &SingleRun, result: &RunResult) -> SingleRun {
     let expected = category(result.problem.as_deref().unwrap_or_default());
     let started = Instant::now();
     let fails = |run: &SingleRun| {
         let result = simulate(run);
         result.problem.is_some_and(|problem| category(&problem) == expected)
     };
-    let mut smallest = SingleRun { only: Some((0..result.actions).collect()), ..SingleRun::of(seed) };
+    let mut smallest = SingleRun { only: Some((0..result.actions).collect()), ..run.clone() };
     let without_latency = SingleRun { without_latency: true, ..smallest.clone() };
     if fails(&without_latency) {
         smallest = without_latency;

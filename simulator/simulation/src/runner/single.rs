@@ -17,6 +17,7 @@ pub(super) const ACTIONS: &str = "ACTIONS ";
 #[allow(clippy::struct_excessive_bools, reason = "each is a command line flag")]
 pub struct SingleRun {
     pub(super) seed: u64,
+    pub(super) has_cluster_pools: bool,
     pub(super) only: Option<BTreeSet<usize>>,
     pub(super) without_latency: bool,
     pub(super) print_schedule: bool,
@@ -40,6 +41,7 @@ impl SingleRun {
                     let numbers = numbers.map(|word| number("--only", Some(word.to_owned())));
                     run.only = Some(numbers.collect::<Result<_, _>>()?);
                 }
+                "--cluster-pools" => run.has_cluster_pools = true,
                 "--calm" => run.without_latency = true,
                 "--script" => run.print_schedule = true,
                 "--log" => run.print_log = true,
@@ -53,6 +55,9 @@ impl SingleRun {
     /// Returns the arguments for [`SingleRun::parse`], without those that print something.
     pub(super) fn arguments(&self) -> Vec<String> {
         let mut arguments = vec!["one".to_owned(), self.seed.to_string()];
+        if self.has_cluster_pools {
+            arguments.push("--cluster-pools".to_owned());
+        }
         if let Some(only) = &self.only {
             let list: Vec<_> = only.iter().map(ToString::to_string).collect();
             arguments.extend(["--only".to_owned(), list.join(",")]);
@@ -67,7 +72,8 @@ impl SingleRun {
     pub fn run(&self) -> bool {
         entropy::seed_thread(self.seed);
         let logs = Logs::capture();
-        let schedule = Schedule::random(self.seed);
+        let draw = if self.has_cluster_pools { Schedule::with_cluster_pools } else { Schedule::random };
+        let schedule = draw(self.seed);
         let keep = |index: usize| self.only.as_ref().is_none_or(|only| only.contains(&index));
         let outcome = sim::run(self.seed, &schedule.only(keep, !self.without_latency), &logs);
         if self.print_schedule {

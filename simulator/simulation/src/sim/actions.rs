@@ -1,5 +1,6 @@
 //! Performs the actions of a schedule.
 
+mod cluster_pools;
 mod lifecycle;
 
 use std::time::Duration;
@@ -158,6 +159,7 @@ impl SimulationRun {
             }
             Action::RunPods(cluster, number) => self.run_pods(CLUSTERS[*cluster], *number),
             Action::Lifecycle(action) => self.execute_lifecycle(action),
+            Action::ClusterPool(action) => self.execute_on_cluster_pools(action),
             Action::KillOperator => {
                 if let Some(operator) = self.operators.first() {
                     operator.kill();

@@ -1,13 +1,15 @@
 //! The last phase of a simulation run: after all faults are stopped, the objects must converge to the same state as
 //! without faults.
 
+mod cluster_pools;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use seedbed_simulated_machines::Restored;
 use serde_json::{Value, json};
 
-use super::queries::{path, uid};
+use super::queries::{is_ready_and_current, path, uid};
 use super::schedule::CLUSTERS;
 use super::{NEWER, SimulationRun, UserObject, normalized_state};
 use crate::environment::condition;
@@ -152,14 +154,12 @@ impl SimulationRun {
     }
 
     fn is_healthy(&self) -> bool {
-        let ready = |object: &Value| {
-            condition(object, "Ready") == Some("True")
-                && object["metadata"]["generation"] == object["status"]["observedGeneration"]
-        };
+        let ready = is_ready_and_current;
         let stays = |object: &Value| object["metadata"]["deletionTimestamp"].is_null();
         let up = ["HypervisorHost", "KubernetesRelease", "DevCluster", "DevMachine"];
         self.clusters_to_recreate.is_empty()
             && self.have_snapshots_ended()
+            && self.have_cluster_pools_settled()
             && up
                 .into_iter()
                 .all(|kind| self.env.all_match(kind, |object| stays(object) && ready(object)))
@@ -271,6 +271,10 @@ impl SimulationRun {
                 self.delete(kind, &object);
             }
         }
+        self.wait_until_nothing_is_left().await
+    }
+
+    async fn wait_until_nothing_is_left(&mut self) -> Result<(), String> {
         self.invariants.check_user_changes();
         for _ in 0..60 {
             self.advance_time(CHECK_INTERVAL).await;

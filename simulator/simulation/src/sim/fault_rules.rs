@@ -8,8 +8,14 @@ use strum::VariantArray as _;
 use crate::Rng;
 use crate::call::{Boundary, Call, CallOutcome, InjectedError};
 
-/// Kinds whose watches are disturbed, by their plural names: all of the operator's own except `ClusterUpgrade`, and two of Kubernetes.
-pub(crate) const WATCHED_KINDS: [&str; seedbed_crds::Kind::ALL.len() - 1 + 2] = [
+/// Kinds that have objects only in runs with cluster pools, by their plural names. Other runs would waste their faults on them.
+pub(crate) const CLUSTER_POOL_KINDS: [&str; 2] = ["clusterpools", "clusterclaims"];
+
+/// The number of the operator's other kinds.
+const OWN_KINDS: usize = seedbed_crds::Kind::ALL.len() - CLUSTER_POOL_KINDS.len();
+
+/// Kinds whose watches are disturbed in all runs, by their plural names: the operator's own except `ClusterUpgrade`, and two of Kubernetes.
+pub(crate) const WATCHED_KINDS: [&str; OWN_KINDS - 1 + 2] = [
     "clustersnapshots",
     "clusterrestores",
     "devclusters",
@@ -22,7 +28,7 @@ pub(crate) const WATCHED_KINDS: [&str; seedbed_crds::Kind::ALL.len() - 1 + 2] = 
 ];
 
 /// Kinds that the operator needs permissions for, by their plural names: its own, and four of Kubernetes.
-const PERMITTED_KINDS: [&str; seedbed_crds::Kind::ALL.len() + 4] = [
+const PERMITTED_KINDS: [&str; OWN_KINDS + 4] = [
     "clustersnapshots",
     "clusterrestores",
     "devclusters",
@@ -156,7 +162,10 @@ pub(crate) struct FaultRule {
 
 impl FaultRule {
     pub(crate) fn random(rng: &mut Rng) -> Self {
-        let matcher = CallMatcher::random(rng);
+        Self::random_for(CallMatcher::random(rng), rng)
+    }
+
+    pub(crate) fn random_for(matcher: CallMatcher, rng: &mut Rng) -> Self {
         let outcome = random_outcome(&matcher, rng);
         let once = matches!(outcome, CallOutcome::KilledBefore | CallOutcome::KilledAfter);
         Self { after: rng.below(6), times: if once { 1 } else { 1 + rng.below(4) }, matcher, outcome }

@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use seedbed_hypervisor::Verb;
 
-use super::fault_rules::WATCHED_KINDS;
+use super::fault_rules::{CLUSTER_POOL_KINDS, WATCHED_KINDS};
 use crate::Rng;
 use crate::call::{Boundary, Call, CallOutcome, InjectedError};
+
+/// The maximum delays of a watch that a run chooses from, in milliseconds.
+const WATCH_DELAYS: [u64; 5] = [0, 0, 10, 200, 3_000];
 
 /// Maximum delays in milliseconds, and failures per million calls.
 #[derive(Debug, Clone, Default)]
@@ -32,12 +35,20 @@ impl LatencyProfile {
             host: one_of(&[0, 10, 200, 2_000]),
             child: one_of(&[0, 10, 200, 2_000]),
             host_events: one_of(&[0, 20, 500, 10_000]),
-            watches: WATCHED_KINDS.into_iter().map(|kind| (kind, one_of(&[0, 0, 10, 200, 3_000]))).collect(),
+            watches: WATCHED_KINDS.into_iter().map(|kind| (kind, one_of(&WATCH_DELAYS))).collect(),
             machines: one_of(&[0, 10, 50]),
             api_failures: one_of(&[0, 0, 1_000, 20_000]),
             host_failures: one_of(&[0, 0, 1_000, 20_000]),
             child_failures: one_of(&[0, 0, 1_000, 50_000]),
         }
+    }
+
+    pub(crate) fn random_with_cluster_pools(rng: &mut Rng) -> Self {
+        let mut profile = Self::random(rng);
+        for kind in CLUSTER_POOL_KINDS {
+            profile.watches.insert(kind, rng.choose(&WATCH_DELAYS).copied().unwrap_or_default());
+        }
+        profile
     }
 
     /// Returns the delay of a request or response.

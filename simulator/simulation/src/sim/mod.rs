@@ -1,6 +1,7 @@
 //! Simulation runs: a random schedule of actions and faults, invariant checks, and a final check for convergence.
 
 mod actions;
+mod checked_environment;
 mod convergence;
 mod fault_injector;
 mod fault_rules;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actions::Recovery;
+pub use checked_environment::CheckedEnvironment;
 use fault_injector::FaultInjector;
 use invariants::InvariantChecker;
 use queries::path;
@@ -126,6 +128,7 @@ async fn simulate(seed: u64, schedule: &Schedule, logs: &Logs) -> (Option<String
     };
     let problem = match run.run_schedule(schedule).await {
         Some(problem) => Some(problem),
+        None if schedule.has_cluster_pools => run.check_convergence_of_cluster_pools().await.err(),
         None => run.check_convergence().await.err(),
     };
     let leaked = run.invariants.secret_in(&logs.text());

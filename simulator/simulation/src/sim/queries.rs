@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use seedbed_hypervisor::{DomainInfo, Inventory, Owner, PowerState};
-use seedbed_simulated_apiserver::{Selector, Store};
+use seedbed_simulated_apiserver::{Change, Event, Selector, Store};
 use serde_json::Value;
 
 static EVERYTHING: LazyLock<Selector> = LazyLock::new(Selector::default);
@@ -47,6 +47,28 @@ pub(crate) fn uid(object: &Value) -> &str {
 
 pub(crate) fn is_being_deleted(object: &Value) -> bool {
     path(object, &["metadata", "deletionTimestamp"]).is_some()
+}
+
+/// Returns true if the change is the first request to delete the object. One without finalizers is gone at once.
+pub(crate) fn starts_deletion(event: &Event) -> bool {
+    event.before.as_ref().is_some_and(|before| !is_being_deleted(before))
+        && (event.change == Change::Deleted || is_being_deleted(&event.object))
+}
+
+/// Returns true if the object is Ready with its current spec.
+pub(crate) fn is_ready_and_current(object: &Value) -> bool {
+    seedbed_simulated_apiserver::is_ready(object)
+        && object["metadata"]["generation"] == object["status"]["observedGeneration"]
+}
+
+pub(crate) fn is_unclaimed_member(object: &Value) -> bool {
+    owner(object, "ClusterPool").is_some() && owner(object, "ClusterClaim").is_none()
+}
+
+/// Returns the UID of the claim to which the change binds a cluster.
+pub(crate) fn new_claim(event: &Event) -> Option<String> {
+    let before = event.before.as_ref().and_then(|before| owner(before, "ClusterClaim"));
+    owner(&event.object, "ClusterClaim").filter(|claim| Some(claim) != before.as_ref())
 }
 
 pub(crate) fn is_final_snapshot(snapshot: &Value) -> bool {

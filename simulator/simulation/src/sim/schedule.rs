@@ -1,11 +1,13 @@
 //! Random schedules of actions and faults. The whole schedule is drawn before the run, so that shrinking can remove any
 //! part of it.
 
+mod cluster_pools;
 mod lifecycle;
 
 use std::fmt;
 use std::time::Duration;
 
+pub(crate) use cluster_pools::ClusterPoolAction;
 pub(crate) use lifecycle::{KINDS, LifecycleAction};
 use seedbed_simulated_apiserver::Propagation;
 use seedbed_simulated_machines::Failure;
@@ -40,6 +42,7 @@ pub struct Schedule {
     pub(crate) length: Duration,
     /// True if there is a newer release, to which clusters are upgraded.
     pub(crate) upgrades: bool,
+    pub(crate) has_cluster_pools: bool,
 }
 
 /// An action at a point in time.
@@ -114,6 +117,7 @@ pub(crate) enum Action {
     /// Creates a domain, network or volume that uses one of the operator's names.
     CreateForeignResource(u64, usize),
     Lifecycle(LifecycleAction),
+    ClusterPool(ClusterPoolAction),
     KillOperator,
     StartOperator,
     StopOperator,
@@ -215,6 +219,7 @@ impl Schedule {
             actions,
             length,
             upgrades,
+            has_cluster_pools: false,
         }
     }
 

@@ -66,6 +66,7 @@ impl SimulationRun {
                 stalled.any(|c| path(c, &["message"]).is_some_and(|message| message.contains(name)))
             };
             if owner(&secret, "DevCluster").is_none()
+                && owner(&secret, "ClusterClaim").is_none()
                 && !name.starts_with("snapshot-")
                 && self.env.get("DevCluster", cluster).as_ref().is_none_or(is_in_the_way)
             {

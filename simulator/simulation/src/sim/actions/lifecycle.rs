@@ -188,7 +188,7 @@ impl SimulationRun {
     }
 }
 
-fn nth(mut all: Vec<Value>, which: u64) -> Option<Value> {
+pub(super) fn nth(mut all: Vec<Value>, which: u64) -> Option<Value> {
     let index = usize::try_from(which.checked_rem(all.len() as u64)?).ok()?;
     Some(all.swap_remove(index))
 }

@@ -13,7 +13,9 @@ use super::state::{State, is_initialized};
 use super::status::status_violation;
 use super::{GRACE_PERIOD, allocations, leftovers};
 use crate::call::Call;
-use crate::sim::queries::{Objects, is_being_deleted, is_final_snapshot, owner, path, uid};
+use crate::sim::queries::{
+    Objects, is_being_deleted, is_final_snapshot, is_unclaimed_member, owner, path, starts_deletion, uid,
+};
 
 pub fn check_event(
     event: &Event,
@@ -59,15 +61,28 @@ pub fn check_event(
         // Without status and allocations, whichever was lost first, no object says that the cluster was initialized.
         state.initialized.remove(id);
     }
-    if author.is_some() && spec_changed {
+    // The module `members` says what the operator may change in a member, until it is claimed.
+    let is_users = !before.is_some_and(is_unclaimed_member);
+    if author.is_some() && is_users && spec_changed {
         return Some(format!("operator changes the spec of {kind} {name}"));
     }
     if author.is_some()
+        && is_users
         && let Some(before) = before
         && kind != "DevMachine"
         && user_metadata(before) != user_metadata(object)
     {
-        return Some(format!("operator changes the metadata of {kind} {name}, which a user created"));
+        return Some(format!("operator changes the metadata of {kind} {name}, which belongs to a user"));
+    }
+    if author.is_some()
+        && is_users
+        && kind == "DevCluster"
+        && starts_deletion(event)
+        && object["spec"]["expireAfter"].is_null()
+    {
+        return Some(format!(
+            "operator deletes DevCluster {name}, which has no expireAfter and is not an unclaimed member"
+        ));
     }
     if let Some(problem) = author.and_then(|author| status_violation(event, author, hosts, now, state)) {
         return Some(format!("{kind} {name}: {problem}"));
@@ -91,11 +106,6 @@ pub fn check_event(
             let problem = deletion_violation(object, &Objects(store), now, state);
             let is_replaced = state.data.restore_deletes(id, &cluster, problem.is_none(), now);
             problem.filter(|_| !is_replaced)
-        }
-        ("DevCluster", Change::Modified)
-            if author.is_some() && deleted && object["spec"]["expireAfter"].is_null() =>
-        {
-            Some(format!("operator deletes DevCluster {name}, which has no expireAfter"))
         }
         ("ClusterSnapshot", _) if author.is_some() && deleted => {
             // No run lasts until a snapshot expires.

@@ -88,8 +88,10 @@ pub(super) fn ownerless_secret(
     state: &State,
 ) -> Option<String> {
     // The finalizer of a snapshot deletes its Secret.
-    let is_owned =
-        owner(&event.object, "DevCluster").is_some() || name(&event.object).starts_with("snapshot-");
+    let is_owned = owner(&event.object, "DevCluster").is_some()
+        || name(&event.object).starts_with("snapshot-")
+        || name(&event.object).ends_with("-claim-kubeconfig")
+            && owner(&event.object, "ClusterClaim").is_some();
     let label = |object| path(object, &["metadata", "labels", "seedbed.dev/cluster-uid"]);
     let cluster = label(&event.object).or_else(|| event.before.as_ref().and_then(label));
     // A late call may follow an earlier deletion policy. The operator corrects that within an hour.

@@ -2,12 +2,14 @@
 
 mod allocations;
 mod changes;
+mod claims;
 mod data;
 mod drain;
 mod etcd;
 mod final_snapshots;
 mod identity;
 mod leftovers;
+mod members;
 mod ordering;
 mod ownership;
 mod permission;
@@ -94,6 +96,9 @@ impl InvariantChecker {
     }
 
     pub(crate) fn before_call(&self, call: &Call) {
+        // Scenarios change objects without announcing it, and the call would get the blame.
+        self.check_user_changes();
+        self.lock().claims.probe_api_servers(&self.env);
         if !call.changes {
             return;
         }
@@ -202,6 +207,10 @@ impl InvariantChecker {
     /// Checks all changes in the seed cluster since the last check. `author` is the call that made them, or None for a
     /// user.
     fn check_changes(&self, author: Option<&Call>) {
+        let checked = self.lock().revision;
+        if self.env.api().with(|store| store.revision()) == checked {
+            return;
+        }
         let hosts = self.inventories();
         let (now, time) = (self.env.elapsed(), self.env.now());
         let problem = self.env.api().with(|store| {
@@ -219,8 +228,11 @@ impl InvariantChecker {
                 state.data.remember(&event.object, event.kind.kind, exists, &Objects(store), (now, time));
                 state.final_snapshots.remember(event, &Objects(store));
                 state.remember_rest(&event.object, exists, now);
+                let clock = (!state.clocks_differ).then_some(time);
+                let of_claims = state.claims.check(event, author, &Objects(store), (now, clock));
+                let of_members = state.members.check(event, author.is_some(), &Objects(store));
                 let problem = changes::check_event(event, author, store, &hosts, now, &mut state);
-                first = first.or(problem);
+                first = first.or(of_claims).or(of_members).or(problem);
             }
             first
         });

@@ -7,8 +7,10 @@ use seedbed_simulated_apiserver::is_ready;
 use serde_json::Value;
 
 use super::GRACE_PERIOD;
+use super::claims::Claims;
 use super::data::Data;
 use super::final_snapshots::FinalSnapshots;
+use super::members::Members;
 use super::secrets::Secrets;
 use crate::sim::queries::{Objects, name, owner, path, uid};
 
@@ -36,6 +38,8 @@ pub struct State {
     pub secrets: Secrets,
     pub data: Data,
     pub final_snapshots: FinalSnapshots,
+    pub members: Members,
+    pub claims: Claims,
     /// By the UID of a cluster that hibernates, or of a restore that has started: the cluster's name, and when that has ended.
     pub rests: BTreeMap<String, (String, Option<Duration>)>,
     /// Tokens of the jobs that were checked.

@@ -35,14 +35,14 @@ pub fn status_violation(
     let is_unnoticed = |name: &str| state.is_unnoticed(name, now);
     // A status can be outdated when a late call writes it.
     stale_status(object)
-        .filter(|_| before.is_none_or(|before| without_expiry(before) != without_expiry(object)))
+        .filter(|_| before.is_none_or(|before| main_status(before) != main_status(object)))
         .or_else(|| false_provisioning(object, hosts, is_unnoticed).filter(|_| !author.is_late))
 }
 
-/// The expiry is written by itself, and leaves the rest of the status at its generation.
-fn without_expiry(object: &Value) -> serde_json::Map<String, Value> {
+/// The expiry and the candidate of a claim are written by themselves, and leave the rest of the status at its generation.
+fn main_status(object: &Value) -> serde_json::Map<String, Value> {
     let mut status = object["status"].as_object().cloned().unwrap_or_default();
-    status.retain(|field, _| !["expiresAt", "expiryWarnedAt"].contains(&field.as_str()));
+    status.retain(|field, _| !["expiresAt", "expiryWarnedAt", "candidate"].contains(&field.as_str()));
     status
 }
 

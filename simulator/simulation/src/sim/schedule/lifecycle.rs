@@ -132,6 +132,6 @@ fn single(rng: &mut Rng, clusters: usize) -> LifecycleAction {
 }
 
 /// Argo CD prunes in the foreground.
-fn propagation(rng: &mut Rng) -> Propagation {
+pub(super) fn propagation(rng: &mut Rng) -> Propagation {
     if rng.with_probability(500_000) { Propagation::Foreground } else { Propagation::Background }
 }
