@@ -4,6 +4,7 @@
 //! The planner lists the effects. A test fails if no scenario reaches an effect.
 
 mod change_log;
+mod cluster_pools;
 mod crash_injector;
 mod effect_tracker;
 mod run;
@@ -18,11 +19,17 @@ use scenarios::Scenario;
 /// Runs a scenario with a crash at each point of each effect that no earlier scenario reaches.
 fn crash_at_every_point(scenario: &Scenario) {
     let earlier = SCENARIOS.iter().take_while(|s| s.name != scenario.name);
-    let known: BTreeSet<_> = earlier.flat_map(|s| run(s, None).reached).collect();
+    let known: BTreeSet<String> = earlier.flat_map(|s| run(s, None).reached).collect();
+    crash_during(scenario, |effect| !known.contains(effect));
+}
+
+/// Runs a scenario with a crash at each point of the selected effects.
+fn crash_during(scenario: &Scenario, is_selected: impl Fn(&str) -> bool) {
     let reference = run(scenario, None);
+    assert_eq!(reference.problem, None, "{}", scenario.name);
     let mut problems = Vec::new();
     let mut crashes = 0;
-    for effect in reference.reached.difference(&known) {
+    for effect in reference.reached.iter().filter(|effect| is_selected(effect)) {
         let calls = reference.calls.get(effect).copied().unwrap_or_default();
         let points = (0..calls)
             .flat_map(|call| [CrashPoint::BeforeCall(call), CrashPoint::AfterCall(call)])
@@ -73,6 +80,7 @@ fn every_effect_is_reached_by_a_scenario() {
         assert_eq!(report.problem, None, "{}", scenario.name);
         reached.extend(report.reached);
     }
+    reached.extend(cluster_pools::reached());
     let missing: Vec<String> = seedbed_planner::all_effects()
         .iter()
         .map(|(kind, name)| format!("{kind} {name}"))

@@ -136,6 +136,8 @@ fn seed_changes(env: &Environment) -> Vec<String> {
     let kinds = [
         "devclusters",
         "nodepools",
+        "clusterpools",
+        "clusterclaims",
         "devmachines",
         "hypervisorhosts",
         "kubernetesreleases",
@@ -158,9 +160,16 @@ fn child_changes(env: &Environment) -> Vec<String> {
 
 async fn end(env: &Environment) -> Lines {
     let mut lines = Lines::default();
-    for kind in
-        ["DevCluster", "NodePool", "ClusterUpgrade", "DevMachine", "HypervisorHost", "KubernetesRelease"]
-    {
+    for kind in [
+        "DevCluster",
+        "NodePool",
+        "ClusterUpgrade",
+        "ClusterPool",
+        "ClusterClaim",
+        "DevMachine",
+        "HypervisorHost",
+        "KubernetesRelease",
+    ] {
         lines.extend(env.list(kind).iter().map(describe_object));
     }
     for kind in ["ConfigMap", "Secret"] {

@@ -507,7 +507,7 @@ async fn reverted_version(run: &mut ScenarioRun) {
     run.until("forgotten", async |env| env.list("ClusterUpgrade").is_empty()).await;
 }
 
-fn patch_spec(run: &mut ScenarioRun, kind: &str, name: &str, spec: &Value) {
+pub fn patch_spec(run: &mut ScenarioRun, kind: &str, name: &str, spec: &Value) {
     if run.problem.is_none() {
         run.env.patch_spec(kind, name, spec).unwrap();
     }

@@ -1,6 +1,7 @@
 //! Regression tests for failures that simulation runs found.
 
 mod allocations;
+mod cluster_pools;
 mod data_loss;
 mod final_snapshots;
 mod hibernation;
