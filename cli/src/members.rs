@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::ResourceExt as _;
 use seedbed_crds::{ClusterClaim, DevCluster, Kind};
-use seedbed_planner::{message::count, names::CLUSTER_POOL_LABEL};
+use seedbed_planner::{
+    message::count,
+    names::{CLUSTER_POOL_LABEL, RUN_LABEL},
+};
 
 use crate::{console::Console, seed_cluster::SeedCluster};
-
-/// Label of the cluster or the claim that `cluster run` has created.
-pub(crate) const RUN_LABEL: &str = "seedbed.dev/run";
 
 fn owner(metadata: &ObjectMeta, kind: Kind) -> Option<&OwnerReference> {
     metadata.owner_references.iter().flatten().find(|owner| owner.kind == kind.as_str())

@@ -86,7 +86,7 @@ pub(crate) enum ClusterCommand {
     /// and the cluster is then deleted without a support bundle or a snapshot.
     ///
     /// If the plugin is killed, the cluster expires. A cluster from a cluster pool expires after 3 minutes. Any other
-    /// cluster expires after 4 minutes plus a third of its age, and at the latest after 63 minutes.
+    /// cluster expires after 4 minutes.
     Run(RunArgs),
 }
 

@@ -5,7 +5,9 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-const MAX_NOTICE: SignedDuration = SignedDuration::from_hours(1);
+pub const MAX_NOTICE: SignedDuration = SignedDuration::from_hours(1);
+/// The notice for the cluster of `cluster run`, which expires only after that command was killed. Nobody waits for the warning.
+pub const NOTICE_OF_RUN: SignedDuration = SignedDuration::from_mins(1);
 
 /// What the status stores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -19,6 +21,8 @@ pub struct ExpiryObservation {
     /// When the cluster was created, or the snapshot taken.
     pub created: Timestamp,
     pub expire_after: Option<SignedDuration>,
+    /// The notice is a quarter of the lifetime, up to this limit.
+    pub max_notice: SignedDuration,
     pub paused: bool,
     pub stored: Expiry,
     /// Since when the operator runs without an interruption.
@@ -44,7 +48,8 @@ pub enum Step {
 }
 
 pub fn decide(observed: &ExpiryObservation) -> Step {
-    let ExpiryObservation { created, expire_after, paused, stored, watched_since, now } = *observed;
+    let ExpiryObservation { created, expire_after, max_notice, paused, stored, watched_since, now } =
+        *observed;
     let or_store = |wanted: Expiry, step: Step| {
         if stored == wanted { step } else { Step::Run(Effect::RecordExpiry(wanted)) }
     };
@@ -55,7 +60,7 @@ pub fn decide(observed: &ExpiryObservation) -> Step {
     let after = |time: Timestamp, duration: SignedDuration| {
         Timestamp::from_second(time.as_second().saturating_add(duration.as_secs())).unwrap_or(Timestamp::MAX)
     };
-    let (planned, notice) = (after(created, lifetime), (lifetime / 4).min(MAX_NOTICE));
+    let (planned, notice) = (after(created, lifetime), (lifetime / 4).min(max_notice));
     let warning = after(planned, -notice);
     if now < warning {
         return or_store(
@@ -97,6 +102,7 @@ mod tests {
         for &(minute, hours) in reconciles {
             let mut observed = ExpiryObservation {
                 created: at(0),
+                max_notice: MAX_NOTICE,
                 expire_after: hours.map(SignedDuration::from_hours),
                 paused: false,
                 stored,

@@ -14,6 +14,8 @@ pub const POOL_LABEL: &str = "seedbed.dev/pool";
 pub const CLUSTER_POOL_LABEL: &str = "seedbed.dev/cluster-pool";
 /// Label with the name of the `ClusterClaim`, on its cluster.
 pub const CLAIM_LABEL: &str = "seedbed.dev/claim";
+/// Label of the cluster or the claim that `cluster run` has created.
+pub const RUN_LABEL: &str = "seedbed.dev/run";
 pub const ROLE_LABEL: &str = "seedbed.dev/role";
 /// Label with the name of the host, on allocations.
 pub const HOST_LABEL: &str = "seedbed.dev/host";

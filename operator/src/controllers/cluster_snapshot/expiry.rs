@@ -17,6 +17,7 @@ pub fn next_step(snapshot: &ClusterSnapshot, ctx: &ControllerContext) -> Step {
     expiry::decide(&ExpiryObservation {
         created: taken_at.unwrap_or(now),
         expire_after: lifetime.and_then(|lifetime| SignedDuration::try_from(Duration::from(lifetime)).ok()),
+        max_notice: expiry::MAX_NOTICE,
         paused: false,
         stored: stored(snapshot),
         watched_since: ctx.uptime.since(now, ctx.clock.elapsed()),

@@ -7,6 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Api, ResourceExt};
 use seedbed_crds::{DevCluster, DevClusterStatus};
 use seedbed_planner::expiry::{self, Effect, Expiry, ExpiryObservation, Step};
+use seedbed_planner::names::RUN_LABEL;
 
 use crate::error::ReconcileError;
 use crate::kube_ext::events::EventType;
@@ -33,6 +34,11 @@ pub async fn reconcile(
     let observed = ExpiryObservation {
         created: cluster.creation_timestamp().map_or(now, |created| created.0),
         expire_after: lifetime,
+        max_notice: if cluster.labels().contains_key(RUN_LABEL) {
+            expiry::NOTICE_OF_RUN
+        } else {
+            expiry::MAX_NOTICE
+        },
         paused: cluster.spec.paused,
         stored,
         watched_since: ctx.uptime.since(now, ctx.clock.elapsed()),

@@ -11,6 +11,7 @@ use kube::{
     api::{Patch, PatchParams},
 };
 use seedbed_crds::{ClusterClaim, DevCluster, lifetime};
+use seedbed_planner::expiry::NOTICE_OF_RUN;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
@@ -19,8 +20,6 @@ use crate::{console::Console, error::Error, seed_cluster::SeedCluster};
 
 /// How long after an extension nothing happens to the cluster. The help of the command states the times that follow from it.
 const MARGIN: Duration = Duration::from_mins(3);
-/// The operator warns of the expiry of a `DevCluster` for the last quarter of its lifetime, but at most for this long.
-const MAX_NOTICE: Duration = Duration::from_hours(1);
 const INTERVAL: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -30,7 +29,7 @@ pub(super) fn field(is_claim: bool, passed: Duration) -> (&'static str, String) 
     if is_claim {
         ("lifetime", lifetime::display(quiet.into()))
     } else {
-        ("expireAfter", lifetime::display((quiet + (quiet / 3).min(MAX_NOTICE)).into()))
+        ("expireAfter", lifetime::display((quiet + NOTICE_OF_RUN.unsigned_abs()).into()))
     }
 }
 
@@ -96,6 +95,7 @@ mod tests {
                 let step = expiry::decide(&ExpiryObservation {
                     created: Timestamp::UNIX_EPOCH,
                     expire_after: SignedDuration::try_from(Duration::from(lifetime)).ok(),
+                    max_notice: NOTICE_OF_RUN,
                     paused: false,
                     stored: Expiry::default(),
                     watched_since: Timestamp::UNIX_EPOCH,

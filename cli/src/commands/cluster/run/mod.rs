@@ -14,6 +14,7 @@ use std::{
     io::Write as _,
     os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
     process::{Command, ExitCode},
+    time::Duration,
 };
 
 use tempfile::TempDir;
@@ -48,7 +49,9 @@ pub(super) async fn run(target: &Target, args: &RunArgs, console: &Console) -> R
     };
     let seed = &SeedCluster::select(target).await?.in_own_namespace();
     seed.pass_on(&mut command)?;
-    let order = &Order::prepare(seed, args, console).await?;
+    let mut order = Order::prepare(seed, args, console).await?;
+    order.set_in_spec(lifetime::field(order.is_claim(), Duration::ZERO));
+    let order = &order;
     let mut signals = Signals::listen()?;
     let run = Run { target, args, seed, order, console };
     // A deletion must not overtake the creation.

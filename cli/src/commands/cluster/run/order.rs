@@ -3,15 +3,13 @@
 use std::{
     hash::{BuildHasher as _, RandomState},
     slice,
-    time::Duration,
 };
 
 use kube::Resource as _;
 use seedbed_crds::{ClusterClaim, ClusterPool, CniType, DevCluster, NodePool, conditions::condition};
-use seedbed_planner::snapshot::clone::CloneOptions;
+use seedbed_planner::{names::RUN_LABEL, snapshot::clone::CloneOptions};
 use serde_json::{Value, json};
 
-use super::lifetime;
 use crate::{
     args::{RunArgs, TemplateArgs, Timeout},
     blueprint::manifest,
@@ -25,7 +23,6 @@ use crate::{
     console::Console,
     daemons::publish_ports,
     error::Error,
-    members::RUN_LABEL,
     objects::Key,
     releases::warn_if_untested,
     seed_cluster::SeedCluster,
@@ -66,10 +63,12 @@ impl Order {
         let mut objects = objects.into_iter();
         let mut order =
             Self { name, owner: objects.next().unwrap_or_default(), node_pools: objects.collect() };
-        let (field, lifetime) = lifetime::field(order.is_claim(), Duration::ZERO);
-        order.owner["spec"][field] = lifetime.into();
         order.owner["metadata"]["labels"][RUN_LABEL] = "true".into();
         Ok(order)
+    }
+
+    pub(super) fn set_in_spec(&mut self, (field, value): (&str, String)) {
+        self.owner["spec"][field] = value.into();
     }
 
     pub(super) fn is_claim(&self) -> bool {
