@@ -87,7 +87,7 @@ pub struct ClusterTemplate {
     /// `network.nodeCIDR` and `deletionPolicy: Retain`. `deletionPolicy: Snapshot` applies only once a member is claimed.
     pub spec: DevClusterSpec,
     /// The `spec` of each `NodePool`, without `clusterRef` and `source`. The key, such as `workers`, ends the name of the
-    /// `NodePool`.
+    /// `NodePool`. There can be 8 node pools, each with at most 16 `files`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 8))]
     #[x_kube(validation = ("self.all(key, key.matches('^[a-z0-9]([-a-z0-9]{0,13}[a-z0-9])?$') && key != 'cp')", "each key must be a name of at most 15 lower-case letters, digits and hyphens, such as workers, and must not be cp"))]
@@ -132,6 +132,23 @@ impl JsonSchema for NodePoolTemplate {
         schema.get_mut("properties").into_iter().for_each(remove_references);
         if let Some(Value::Array(required)) = schema.get_mut("required") {
             required.retain(|name| name != CLUSTER_REF);
+        }
+        // The API server multiplies the estimated cost of each rule by the number of node pools, and rejects these two then. The rule
+        // for percentages accepts the same values as that of a `NodePool`, without a regular expression.
+        let percentages: Vec<_> = (0..=100).map(|number| format!("'{number}%'")).collect();
+        let percentage =
+            format!("type(self) == int ? self >= 0 && self <= 200 : self in [{}]", percentages.join(", "));
+        for (pointer, cheaper) in [
+            ("/properties/files/maxItems", json!(16)),
+            ("/properties/strategy/properties/maxSurge/x-kubernetes-validations/0/rule", json!(percentage)),
+            (
+                "/properties/strategy/properties/maxUnavailable/x-kubernetes-validations/0/rule",
+                json!(percentage),
+            ),
+        ] {
+            if let Some(value) = schema.pointer_mut(pointer) {
+                *value = cheaper;
+            }
         }
         schema
     }

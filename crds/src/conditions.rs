@@ -158,7 +158,7 @@ reasons! {
     /// The restore failed. The message says whether the cluster was changed.
     RestoreFailed => "Correct the cause in the message, and create another ClusterRestore.",
     /// The `ClusterPool` is creating, hibernating or waking members, or deleting those that it does not need.
-    PreparingMembers => "Wait. kubectl get devclusters --selector seedbed.dev/cluster-pool=NAME shows the progress of each member.",
+    PreparingMembers => "Wait. kubectl --context seed get devclusters --selector seedbed.dev/cluster-pool=NAME shows the progress of each member.",
     /// An unclaimed member of the `ClusterPool` has failed. The pool keeps it for a while, and then replaces it.
     MemberFailed => "Correct the error in the message, in the template or the snapshot of the pool. Until the member is replaced, you can inspect it like any other cluster.",
     /// The `ClusterPool` in `spec.poolRef` does not exist.
