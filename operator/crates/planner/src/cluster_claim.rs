@@ -57,6 +57,8 @@ pub struct Bound {
 pub enum Health {
     Ready,
     NotReady(Wait),
+    /// It is not Ready, and the operator has nothing to do about that.
+    Degraded(Wait),
     Deleted,
 }
 
@@ -143,7 +145,7 @@ fn hand_out(Bound { cluster, health, kubeconfig, .. }: &Bound, secret: &str) -> 
         (_, Kubeconfig::Outdated) | (Health::Ready, Kubeconfig::Missing) => {
             Decision::Run(Effect::WriteClaimKubeconfig)
         }
-        (Health::NotReady(why), _) => {
+        (Health::NotReady(why) | Health::Degraded(why), _) => {
             Decision::Wait(Wait { message: format!("DevCluster {cluster}: {}", why.message), ..why.clone() })
         }
         (Health::Ready, Kubeconfig::Current) => Decision::Done,

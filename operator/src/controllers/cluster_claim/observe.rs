@@ -119,7 +119,15 @@ async fn health(
         return Ok(Health::Ready);
     }
     if !member::is_usable(cluster) {
-        return Ok(Health::NotReady(why_not_ready(cluster)));
+        let is_settled = |type_| cluster.condition(type_).is_some_and(|found| found.status == "False");
+        let is_degraded = is_handed_out
+            && [condition::READY, condition::RECONCILING, condition::STALLED].into_iter().all(is_settled);
+        let why = why_not_ready(cluster);
+        return Ok(if is_degraded && why.reason != Reason::Reconciling {
+            Health::Degraded(why)
+        } else {
+            Health::NotReady(why)
+        });
     }
     if !secret.has_original() {
         return Ok(Health::NotReady(Wait::new(Reason::Reconciling, "its kubeconfig Secret does not exist")));

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{ClusterClaim, ClusterClaimStatus};
-use seedbed_planner::cluster_claim::{Binding, ClaimObservation, Decision, Kubeconfig};
+use seedbed_planner::cluster_claim::{Binding, ClaimObservation, Decision, Health, Kubeconfig};
 use seedbed_planner::conditions::{ReadySummary, merge_conditions};
 use seedbed_planner::effect::Effect as _;
 use seedbed_planner::names;
@@ -12,9 +12,13 @@ use seedbed_planner::names;
 use crate::resources::conditions::HasConditions;
 
 pub fn build(claim: &ClusterClaim, observed: &ClaimObservation, decision: &Decision) -> ClusterClaimStatus {
+    let is_degraded = observed.bound().is_some_and(|bound| matches!(bound.health, Health::Degraded(_)));
     let summary = match decision {
         Decision::Done => ReadySummary::Ready,
         Decision::Run(effect) => ReadySummary::Progressing(Reason::Reconciling, effect.describe().to_owned()),
+        Decision::Wait(wait) if is_degraded && !wait.stalled => {
+            ReadySummary::Degraded(wait.reason, wait.message.clone())
+        }
         Decision::Wait(wait) => wait.into(),
     };
     let (generation, bound) = (claim.metadata.generation, observed.bound());
