@@ -8,7 +8,7 @@ use seedbed_crds::conditions::Reason;
 use seedbed_crds::{ClusterPool, DevCluster};
 use seedbed_planner::cluster_pool::source::{Revision, Source};
 use seedbed_planner::decision::Wait;
-use seedbed_planner::names::CLUSTER_POOL_LABEL;
+use seedbed_planner::names::{CLUSTER_POOL_LABEL, pool_member};
 
 use crate::cache::{Shared, live, readable};
 use crate::error::ReconcileError;
@@ -46,6 +46,10 @@ pub async fn load(pool: ClusterPool, ctx: &ControllerContext) -> Result<Scope, R
             (template.clone().map(Source::Template).ok_or_else(invalid), Revision::of(&pool.spec, None))
         }
     };
+    let source = source.and_then(|source| {
+        let checked = source.check(&pool_member(&metadata::name(&pool), "", 0));
+        checked.map(|()| source).map_err(|why| Wait::stalled(Reason::InvalidSpec, why))
+    });
     let clusters = ctx.caches.members(&namespace, &metadata::name(&pool));
     Ok(Scope { pool, source, revision, clusters })
 }

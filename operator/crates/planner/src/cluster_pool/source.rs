@@ -16,7 +16,20 @@ pub enum Source {
     Snapshot { name: String, contents: Box<Contents> },
 }
 
+/// The limit of the API for the name of a `NodePool`.
+const MAX_NODE_POOL_NAME: usize = 50;
+
 impl Source {
+    /// Fails if the node pools of a member with this name cannot be created. Those of a snapshot can have long names.
+    pub fn check(&self, member: &str) -> Result<(), String> {
+        let mut names = self.node_pools(member).into_iter().filter_map(|pool| pool.metadata.name);
+        names.find(|name| name.len() > MAX_NODE_POOL_NAME).map_or(Ok(()), |name| {
+            Err(format!(
+                "a member would need a NodePool with a name such as {name}, but the limit is {MAX_NODE_POOL_NAME} characters: create the ClusterPool with a shorter name"
+            ))
+        })
+    }
+
     /// Returns the member with this name.
     pub fn cluster(&self, member: &str) -> DevCluster {
         match self {
@@ -111,5 +124,6 @@ mod tests {
             .map(|pool| (pool.metadata.name.as_deref(), &*pool.spec.cluster_ref.name, pool.spec.replicas))
             .collect();
         assert_eq!(found, [(Some("ci-1-workers"), "ci-1", 2)]);
+        assert_eq!([42, 43].map(|length| source.check(&"a".repeat(length)).is_ok()), [true, false]);
     }
 }
