@@ -67,6 +67,7 @@ impl<'a> Charts<'a> {
             seed.kubectl("delete").arg(kinds).words("--all --all-namespaces --wait=false").run();
         };
         seed.edit("devcluster a", "{deletionPolicy: Snapshot}");
+        delete_all("clusterpools,clusterclaims");
         delete_all("devclusters,nodepools,clusterupgrades,clusterrestores");
         t.wait_for(300, "the cluster is deleted", || {
             seed.kubectl("get devclusters,devmachines,clusterupgrades --output name").prints("")

@@ -88,7 +88,15 @@ fn delete_leftovers(ctx: &TestContext) {
 
 /// Deletes all clusters, with their pools, upgrades and snapshots.
 pub async fn delete_clusters(ctx: &TestContext) {
-    let kinds = ["ClusterRestore", "ClusterUpgrade", "NodePool", "DevCluster", "ClusterSnapshot"];
+    let kinds = [
+        "ClusterPool",
+        "ClusterClaim",
+        "ClusterRestore",
+        "ClusterUpgrade",
+        "NodePool",
+        "DevCluster",
+        "ClusterSnapshot",
+    ];
     ctx.env.kubectl(&["delete", &kinds.join(",").to_lowercase(), "--all", "--wait=false"]).unwrap();
     wait_for(ctx, CHANGE_TIMEOUT, "the instance has no cluster", async || {
         let mut left = Vec::new();
