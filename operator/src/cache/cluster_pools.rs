@@ -3,12 +3,13 @@
 use kube::Resource;
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::{ObjectRef, Store};
-use seedbed_crds::{ClusterClaim, ClusterPool, DevCluster};
+use seedbed_crds::{ClusterClaim, ClusterPool, ClusterSnapshot, DevCluster};
 use seedbed_planner::cluster_pool::source::Revision;
 
 use super::index::{Index, cluster_pool_key};
-use super::{ObjectCaches, Shared, find, readable, uid_of};
+use super::{ObjectCaches, Shared, find, readable};
 use crate::kube_ext::metadata;
+use crate::resources::member;
 
 impl ObjectCaches {
     pub fn cluster_pool(&self, namespace: &str, name: &str) -> Option<ClusterPool> {
@@ -33,10 +34,11 @@ impl ObjectCaches {
 
     /// Returns the revision that the pool's members should have.
     pub fn revision(&self, pool: &ClusterPool) -> Revision {
-        let snapshot = pool.spec.snapshot_ref.as_ref();
-        let uid =
-            snapshot.and_then(|snapshot| uid_of(&self.snapshots, &metadata::namespace(pool), &snapshot.name));
-        Revision::of(&pool.spec, uid.as_deref())
+        member::revision(pool, self.snapshot_of(pool).as_ref())
+    }
+
+    pub fn snapshot_of(&self, pool: &ClusterPool) -> Option<ClusterSnapshot> {
+        self.snapshot(&metadata::namespace(pool), &pool.spec.snapshot_ref.as_ref()?.name)
     }
 }
 

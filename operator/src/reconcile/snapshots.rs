@@ -50,6 +50,11 @@ fn not_found(name: &str) -> Wait {
     Wait::stalled(Reason::SnapshotNotFound, format!("ClusterSnapshot \"{name}\" not found in this namespace"))
 }
 
+fn incomplete(name: &str) -> Wait {
+    let message = format!("waiting until ClusterSnapshot {name} is complete");
+    Wait { requeue: RequeueHint::Soon, ..Wait::new(Reason::TakingSnapshot, message) }
+}
+
 fn unusable(name: &str, why: &str) -> Wait {
     Wait::stalled(Reason::SnapshotUnusable, format!("ClusterSnapshot {name}: {why}"))
 }
@@ -68,10 +73,7 @@ async fn stored(
         (Err(error), _) => return Err(error),
         (Ok(None), OwnSnapshot::Stalled(why)) => Err(unusable(&name, &why)),
         (Ok(None), OwnSnapshot::Complete) => Err(unusable(&name, "its Secret no longer exists")),
-        (Ok(None), _) => {
-            let message = format!("waiting until ClusterSnapshot {name} is complete");
-            Err(Wait { requeue: RequeueHint::Soon, ..Wait::new(Reason::TakingSnapshot, message) })
-        }
+        (Ok(None), _) => Err(incomplete(&name)),
     })
 }
 
@@ -86,6 +88,9 @@ pub async fn contents_for_clones(
         return Ok(Err(unusable(name, "it is being deleted")));
     }
     Ok(stored(snapshot, ctx).await?.and_then(|(contents, _)| {
+        if !snapshot::was_taken(snapshot) {
+            return Err(incomplete(name));
+        }
         let clone = CloneOptions::default().cluster(&contents, name, "");
         contents.mismatch(&clone.spec, &contents.host).map_or(Ok(()), |why| Err(unusable(name, &why)))?;
         Ok(contents)

@@ -5,15 +5,17 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, ResourceExt};
 use seedbed_crds::conditions::condition;
-use seedbed_crds::{ClusterClaim, ClusterPowerState, DevCluster, Kind};
+use seedbed_crds::{ClusterClaim, ClusterPool, ClusterPowerState, ClusterSnapshot, DevCluster, Kind};
 use seedbed_planner::cluster_pool::source::Revision;
 use seedbed_planner::names;
 
 use crate::kube_ext::metadata;
 use crate::resources::cluster::{has_addons, is_hibernated};
 use crate::resources::conditions::HasConditions;
+use crate::resources::snapshot::was_taken;
 
 /// Returns the name of the pool that has created the cluster.
 pub fn pool(cluster: &DevCluster) -> Option<&str> {
@@ -27,6 +29,18 @@ pub fn pool_uid(cluster: &DevCluster) -> Option<&str> {
 
 pub fn claim_uid(cluster: &DevCluster) -> Option<&str> {
     metadata::owner_uid(cluster, Kind::ClusterClaim.as_str())
+}
+
+/// Returns the revision that the pool's members should have. A snapshot that is still being taken replaces nothing yet.
+pub fn revision(pool: &ClusterPool, snapshot: Option<&ClusterSnapshot>) -> Revision {
+    let complete = snapshot.filter(|snapshot| was_taken(snapshot));
+    Revision::of(&pool.spec, complete.and_then(|snapshot| snapshot.metadata.uid.as_deref()))
+}
+
+/// Returns the owner references of a member. A deletion in the foreground, as Argo CD requests it, waits for the member.
+pub fn owned_by<K: Resource<DynamicType = ()>>(owner: &K) -> Vec<OwnerReference> {
+    let reference = metadata::owner_reference(owner).into_iter();
+    reference.map(|reference| OwnerReference { block_owner_deletion: Some(true), ..reference }).collect()
 }
 
 pub fn is_current(member: &DevCluster, revision: &Revision) -> bool {

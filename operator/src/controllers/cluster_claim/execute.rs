@@ -16,6 +16,7 @@ use crate::kube_ext::metadata::describe;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::delete::delete_if_unchanged;
 use crate::reconcile::write_status::write_status;
+use crate::resources::member::owned_by;
 
 /// Returns the scope with what the effect has written, if that is the claim or its member.
 pub async fn execute(
@@ -70,7 +71,7 @@ async fn bind(
     let now = format!("{:.0}", ctx.clock.now());
     let mut patch = json!({
         "metadata": {
-            "ownerReferences": [metadata::owner_reference(claim)],
+            "ownerReferences": owned_by(claim),
             "labels": {names::CLAIM_LABEL: claim.name_any()},
             "annotations": {names::CLAIMED_ANNOTATION: now},
         },

@@ -22,6 +22,7 @@ use crate::kube_ext::metadata;
 use crate::kube_ext::metadata::describe;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::delete::delete_if_unchanged;
+use crate::resources::member;
 
 pub async fn execute(effect: Effect, scope: &Scope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
     let gone = || ReconcileError::Conflict { object: describe(&scope.pool) };
@@ -65,7 +66,7 @@ fn new_member(NewMember { name, sequence, host }: &NewMember, source: &Source, s
         (names::REVISION_ANNOTATION.to_owned(), scope.revision.as_str().to_owned()),
         (names::SEQUENCE_ANNOTATION.to_owned(), sequence.to_string()),
     ]);
-    cluster.metadata.owner_references = metadata::owner_reference(&scope.pool).map(|owner| vec![owner]);
+    cluster.metadata.owner_references = Some(member::owned_by(&scope.pool));
     cluster
 }
 

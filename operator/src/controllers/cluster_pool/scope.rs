@@ -27,23 +27,20 @@ pub struct Scope {
 
 pub async fn load(pool: ClusterPool, ctx: &ControllerContext) -> Result<Scope, ReconcileError> {
     let namespace = metadata::namespace(&pool);
-    let (source, revision) = match (&pool.spec.snapshot_ref, &pool.spec.template) {
+    // The revision has to be that of the contents, also if the snapshot is replaced meanwhile.
+    let found = ctx.caches.snapshot_of(&pool);
+    let revision = member::revision(&pool, found.as_ref());
+    let source = match (&pool.spec.snapshot_ref, &pool.spec.template) {
         (Some(snapshot), _) => {
-            // The revision has to be that of the contents, also if the snapshot is replaced meanwhile.
-            let found = ctx.caches.snapshot(&namespace, &snapshot.name);
-            let revision =
-                Revision::of(&pool.spec, found.as_ref().and_then(|found| found.metadata.uid.as_deref()));
             let contents = snapshots::contents_for_clones(&snapshot.name, found.as_ref(), ctx).await?;
-            let source = contents.map(|contents| Source::Snapshot {
+            contents.map(|contents| Source::Snapshot {
                 name: snapshot.name.clone(),
                 contents: Box::new(contents),
-            });
-            (source, revision)
+            })
         }
-        (None, template) => {
-            let invalid =
-                || Wait::stalled(Reason::InvalidSpec, "spec.template or spec.snapshotRef must be set");
-            (template.clone().map(Source::Template).ok_or_else(invalid), Revision::of(&pool.spec, None))
+        (None, Some(template)) => Ok(Source::Template(template.clone())),
+        (None, None) => {
+            Err(Wait::stalled(Reason::InvalidSpec, "spec.template or spec.snapshotRef must be set"))
         }
     };
     let source = source.and_then(|source| {

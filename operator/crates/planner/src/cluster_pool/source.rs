@@ -66,7 +66,7 @@ impl Source {
 pub struct Revision(String);
 
 impl Revision {
-    /// `snapshot_uid` is that of the pool's snapshot, if it exists.
+    /// `snapshot_uid` is that of the pool's snapshot, if it exists and is complete.
     pub fn of(pool: &ClusterPoolSpec, snapshot_uid: Option<&str>) -> Self {
         Self(match &pool.snapshot_ref {
             Some(snapshot) => format!("snapshot/{}/{}", snapshot.name, snapshot_uid.unwrap_or_default()),
