@@ -18,8 +18,7 @@ pub async fn observe(scope: &Scope, ctx: &ControllerContext) -> Result<PoolObser
     let (name, source) = (metadata::name(pool), scope.source.as_ref());
     let claims = ctx.caches.claims_of(&metadata::namespace(pool), &name);
     let waiting_claims = member::queue(readable(&claims), scope.members()).len();
-    let sequence = scope.created().saturating_add(1);
-    let next_name = names::pool_member(&name, &metadata::uid(pool), sequence);
+    let (sequence, next_name) = next_member(scope, ctx);
     let room = room::observe(scope, &next_name, waiting_claims, ctx).await?;
     let members = scope.unclaimed().into_iter().map(|found| Member {
         name: found.name_any(),
@@ -50,4 +49,16 @@ pub async fn observe(scope: &Scope, ctx: &ControllerContext) -> Result<PoolObser
         failures: status.and_then(|status| status.failures.clone()),
         now,
     })
+}
+
+/// Returns the number and the name of the next member. The names are short, so another cluster can have one.
+fn next_member(scope: &Scope, ctx: &ControllerContext) -> (i64, String) {
+    let (pool, mut sequence) = (&scope.pool, scope.created());
+    loop {
+        sequence = sequence.wrapping_add(1);
+        let name = names::pool_member(&metadata::name(pool), &metadata::uid(pool), sequence);
+        if ctx.caches.cluster_uid(&metadata::namespace(pool), &name).is_none() {
+            return (sequence, name);
+        }
+    }
 }
