@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{Condition, DevCluster, NodePool};
+use seedbed_crds::{Condition, DevCluster};
 use seedbed_planner::cluster_pool::State;
 use seedbed_planner::cluster_pool::source::Source;
 use seedbed_planner::hibernation::{WAKE_TIMEOUT, is_resting};
@@ -27,7 +27,7 @@ pub fn of(cluster: &DevCluster, source: Option<&Source>, caches: &ObjectCaches, 
             Some(_) => State::Waking,
             None => {
                 let since = problem(cluster).map(|problem| problem.last_transition_time.0);
-                failure(cluster, &[], since.and_then(|since| since.checked_add(WAKE_TIMEOUT).ok()), now)
+                failure(cluster, caches, since.and_then(|since| since.checked_add(WAKE_TIMEOUT).ok()), now)
                     .unwrap_or(State::Waking)
             }
         };
@@ -42,21 +42,22 @@ pub fn of(cluster: &DevCluster, source: Option<&Source>, caches: &ObjectCaches, 
         return State::Started;
     }
     let created = cluster.creation_timestamp().filter(|_| stage.is_none());
-    failure(cluster, &existing, created.and_then(|created| created.0.checked_add(START_TIMEOUT).ok()), now)
+    failure(cluster, caches, created.and_then(|created| created.0.checked_add(START_TIMEOUT).ok()), now)
         .unwrap_or(State::Starting)
 }
 
-/// Returns the condition that keeps a cluster from being used. A cluster whose state is unknown may be healthy.
+/// Returns the condition that keeps a cluster from being used. While its host is unreachable, a cluster may be healthy.
 fn problem(cluster: &DevCluster) -> Option<&Condition> {
-    let conditions =
+    let mut conditions =
         [condition::READY, condition::ADDONS_READY].into_iter().filter_map(|type_| cluster.condition(type_));
-    conditions.take_while(|found| found.status != "Unknown").find(|found| found.status == "False")
+    let has_host = cluster.condition(condition::HOST_REACHABLE).is_some_and(|found| found.status == "True");
+    conditions.find(|found| found.status != "True").filter(|found| found.status == "False" || has_host)
 }
 
 /// Returns the failure of a member that cannot continue by itself, or that still has a problem at its `deadline`.
 fn failure(
     cluster: &DevCluster,
-    pools: &[NodePool],
+    caches: &ObjectCaches,
     deadline: Option<Timestamp>,
     now: Timestamp,
 ) -> Option<State> {
@@ -64,7 +65,9 @@ fn failure(
     if cluster.spec.paused {
         return None;
     }
+    let (pools, machines) = (caches.pools_of_cluster(cluster), caches.machines_of_cluster(cluster));
     let stalled = pools.iter().map(|pool| pool.condition(condition::STALLED));
+    let stalled = stalled.chain(machines.iter().map(|machine| machine.condition(condition::STALLED)));
     let mut stalled = std::iter::once(cluster.condition(condition::STALLED)).chain(stalled).flatten();
     let addons = cluster.condition(condition::ADDONS_READY).filter(|addons| {
         [Reason::AddonFailed, Reason::InvalidSpec].iter().any(|reason| reason.as_str() == addons.reason)
