@@ -115,11 +115,14 @@ impl<'a> Needs<'a> {
             let found = self.objects.clusters().filter(|cluster| matches(cluster));
             found.filter_map(|cluster| cluster.metadata.uid.as_deref()).collect()
         };
-        let (hibernated, ignored) = (uids(&is_hibernated), uids(&|cluster| !counts(cluster)));
+        let (existing, hibernated, ignored) =
+            (uids(&|_| true), uids(&is_hibernated), uids(&|cluster| !counts(cluster)));
         let mut demands: BTreeMap<String, Demand<'a>> = BTreeMap::new();
         for found in readable(&self.objects.machines).filter(|found| machine::is_allocated(found)) {
             let cluster = metadata::cluster_uid(found).unwrap_or_default();
-            if !ignored.contains(cluster) {
+            // The cache can still have the machines of a deleted cluster.
+            let is_gone = found.metadata.deletion_timestamp.is_some() && !existing.contains(cluster);
+            if !is_gone && !ignored.contains(cluster) {
                 let held = held(claim(found, &machine::current_size(found)), !hibernated.contains(cluster));
                 demands.entry(found.spec.host_ref.name.clone()).or_default().allocated.push(held);
             }

@@ -97,7 +97,9 @@ fn choose(cluster: &NewCluster<'_>, mut hosts: Vec<Host<'_>>) -> Result<String, 
 
 /// Returns true if a user's cluster has found no host, perhaps only because of members.
 fn is_homeless(cluster: &DevCluster) -> bool {
+    // A clone without a host waits for its snapshot, not for room.
     cluster.host().is_none()
+        && cluster.spec.source.is_none()
         && cluster.metadata.deletion_timestamp.is_none()
         && cluster
             .condition(condition::HOST_SELECTED)
