@@ -38,9 +38,22 @@ impl WriteTracker {
     where
         K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
     {
-        let now = self.clock.elapsed();
-        let written = self.versions.get(&metadata::uid(cached), now).unwrap_or_default();
-        let can_use_cache = cached.meta().deletion_timestamp.is_none() && finalizer::is_set(cached);
+        self.get(api, cached, cached.meta().deletion_timestamp.is_none() && finalizer::is_set(cached)).await
+    }
+
+    /// Does the same for a kind that has no finalizer.
+    pub async fn get_unless_stale<K>(&self, api: &Api<K>, cached: &K) -> Result<Option<K>, ReconcileError>
+    where
+        K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
+    {
+        self.get(api, cached, true).await
+    }
+
+    async fn get<K>(&self, api: &Api<K>, cached: &K, can_use_cache: bool) -> Result<Option<K>, ReconcileError>
+    where
+        K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug,
+    {
+        let written = self.versions.get(&metadata::uid(cached), self.clock.elapsed()).unwrap_or_default();
         if can_use_cache && resource_version(cached).is_some_and(|version| version >= written) {
             return Ok(Some(cached.clone()));
         }

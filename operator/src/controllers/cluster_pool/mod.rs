@@ -46,7 +46,7 @@ pub async fn run(
 /// Observes the members, decides, executes at most one effect, and updates the status.
 async fn reconcile(cached: &ClusterPool, ctx: &ControllerContext) -> Result<Action, ReconcileError> {
     let api = Api::<ClusterPool>::namespaced(ctx.client.clone(), &metadata::namespace(cached));
-    let pool = ctx.writes.get_latest(&api, cached).await?;
+    let pool = ctx.writes.get_unless_stale(&api, cached).await?;
     let Some(pool) = pool.filter(|pool| pool.metadata.deletion_timestamp.is_none()) else {
         return Ok(Action::await_change());
     };
