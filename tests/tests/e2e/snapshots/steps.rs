@@ -41,7 +41,6 @@ impl<'a> Steps<'a> {
             let installed = t.child("demo", "--namespace kube-system get jobs").field(INSTALLED).output()?;
             ensure(addons.iter().all(|addon| *addon == UNTIMED || installed.contains(addon)), installed)
         });
-        t.wait_for(600, "all add-ons are installed", || addons_are_ready(t, "demo"));
     }
 
     pub fn take(&mut self, snapshot: &'static str) -> Moment {
@@ -123,7 +122,11 @@ impl<'a> Steps<'a> {
     /// Calls `action`, and waits until all pods of the cluster run.
     pub fn timed(&mut self, name: &'static str, cluster: &str, action: impl FnOnce()) {
         let t = self.t;
-        self.timed_until(name, cluster, action, || addons_are_ready(t, cluster));
+        self.timed_until(name, cluster, action, || {
+            // The second reason means that all are installed. `pods_run` looks at their pods.
+            let found = t.seed("get devcluster").arg(cluster).condition("AddonsReady").output()?;
+            ensure(found.starts_with("True ") || found.starts_with("False AddonNotReady "), found)
+        });
     }
 
     fn timed_until(
@@ -141,6 +144,9 @@ impl<'a> Steps<'a> {
             has_addons().and_then(|()| pods_run(t, cluster, since.as_second()))
         });
         self.seconds.insert(name, began.elapsed().as_secs_f64());
+        t.wait_for(600, "all add-ons are Ready", || {
+            t.seed("get devcluster").arg(cluster).condition("AddonsReady").prints("True *")
+        });
         if let Some(dir) = &self.timelines {
             timeline::write(t, cluster, since, &dir.join(name));
         }
@@ -151,10 +157,6 @@ impl<'a> Steps<'a> {
 const UNTIMED: &str = "metrics-server";
 
 const INSTALLED: &str = "{.items[?(@.status.succeeded==1)].metadata.name}";
-
-fn addons_are_ready(t: &Terminal, cluster: &str) -> Result<(), String> {
-    t.seed("get devcluster").arg(cluster).condition("AddonsReady").prints("True *")
-}
 
 const ADDRESSES: &str = "{.items[*].status.addresses[0].address}";
 
