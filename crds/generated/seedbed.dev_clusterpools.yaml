@@ -187,7 +187,7 @@ spec:
                             x-kubernetes-validations:
                             - message: exactly one of content and contentFrom must be set
                               rule: has(self.content) != has(self.contentFrom)
-                          maxItems: 64
+                          maxItems: 16
                           type: array
                           x-kubernetes-list-map-keys:
                           - path
@@ -488,7 +488,7 @@ spec:
                               x-kubernetes-int-or-string: true
                               x-kubernetes-validations:
                               - message: must be a number from 0 to 200 or a percentage from 0% to 100%
-                                rule: "type(self) == int ? self >= 0 && self <= 200 : self.matches('^([0-9]|[1-9][0-9]|100)%$')"
+                                rule: "type(self) == int ? self >= 0 && self <= 200 : self in ['0%', '1%', '2%', '3%', '4%', '5%', '6%', '7%', '8%', '9%', '10%', '11%', '12%', '13%', '14%', '15%', '16%', '17%', '18%', '19%', '20%', '21%', '22%', '23%', '24%', '25%', '26%', '27%', '28%', '29%', '30%', '31%', '32%', '33%', '34%', '35%', '36%', '37%', '38%', '39%', '40%', '41%', '42%', '43%', '44%', '45%', '46%', '47%', '48%', '49%', '50%', '51%', '52%', '53%', '54%', '55%', '56%', '57%', '58%', '59%', '60%', '61%', '62%', '63%', '64%', '65%', '66%', '67%', '68%', '69%', '70%', '71%', '72%', '73%', '74%', '75%', '76%', '77%', '78%', '79%', '80%', '81%', '82%', '83%', '84%', '85%', '86%', '87%', '88%', '89%', '90%', '91%', '92%', '93%', '94%', '95%', '96%', '97%', '98%', '99%', '100%']"
                             maxUnavailable:
                               default: 0
                               description: |-
@@ -498,7 +498,7 @@ spec:
                               x-kubernetes-int-or-string: true
                               x-kubernetes-validations:
                               - message: must be a number from 0 to 200 or a percentage from 0% to 100%
-                                rule: "type(self) == int ? self >= 0 && self <= 200 : self.matches('^([0-9]|[1-9][0-9]|100)%$')"
+                                rule: "type(self) == int ? self >= 0 && self <= 200 : self in ['0%', '1%', '2%', '3%', '4%', '5%', '6%', '7%', '8%', '9%', '10%', '11%', '12%', '13%', '14%', '15%', '16%', '17%', '18%', '19%', '20%', '21%', '22%', '23%', '24%', '25%', '26%', '27%', '28%', '29%', '30%', '31%', '32%', '33%', '34%', '35%', '36%', '37%', '38%', '39%', '40%', '41%', '42%', '43%', '44%', '45%', '46%', '47%', '48%', '49%', '50%', '51%', '52%', '53%', '54%', '55%', '56%', '57%', '58%', '59%', '60%', '61%', '62%', '63%', '64%', '65%', '66%', '67%', '68%', '69%', '70%', '71%', '72%', '73%', '74%', '75%', '76%', '77%', '78%', '79%', '80%', '81%', '82%', '83%', '84%', '85%', '86%', '87%', '88%', '89%', '90%', '91%', '92%', '93%', '94%', '95%', '96%', '97%', '98%', '99%', '100%']"
                           type: object
                           x-kubernetes-validations:
                           - message: "strategy.maxSurge and strategy.maxUnavailable cannot both be 0: nothing could ever be replaced"
@@ -520,7 +520,7 @@ spec:
                         rule: "!string(self.machine.disk).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') || !quantity(string(self.machine.disk)).isLessThan(quantity('8Gi'))"
                     description: |-
                       The `spec` of each `NodePool`, without `clusterRef` and `source`. The key, such as `workers`, ends the name of the
-                      `NodePool`.
+                      `NodePool`. There can be 8 node pools, each with at most 16 `files`.
                     maxProperties: 8
                     type: object
                     x-kubernetes-validations:
