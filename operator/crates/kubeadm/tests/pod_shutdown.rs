@@ -26,11 +26,11 @@ ctr() {
 wait
 "#;
 
-/// A control plane node without containers, in a cluster with `$nodes` such nodes.
+/// A control plane node without containers, in a cluster with `$count` such nodes.
 const CONTROL_PLANE: &str = r#"
 mkdir -p etc/kubernetes/manifests && echo '    - --advertise-address=192.0.2.10' >etc/kubernetes/manifests/kube-apiserver.yaml
 ctr() { :; }
-timeout() { echo "${*: -4}" >>calls && for _ in $(seq "$nodes"); do printf '{"kubeletVersion":"v1.35.4"}'; done; }
+timeout() { echo "${*: -4}" >>calls && for _ in $(seq "$count"); do printf '{"kubeletVersion":"v1.35.4"}'; done; }
 . etc/seedbed/stop-pods
 "#;
 
@@ -47,7 +47,7 @@ fn calls_of(node: &str) -> String {
 fn only_a_single_control_plane_node_releases_the_lease() {
     let deletion = "https://192.0.2.10:6443 delete --raw /apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-controller-manager";
     for (nodes, is_released) in [(0, false), (1, true), (3, false)] {
-        let calls = calls_of(&format!("nodes={nodes}\n{CONTROL_PLANE}"));
+        let calls = calls_of(&format!("count={nodes}\n{CONTROL_PLANE}"));
         assert_eq!(calls.contains(deletion), is_released, "{calls}");
     }
 }
