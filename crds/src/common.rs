@@ -331,7 +331,7 @@ pub(crate) fn duration(_: &mut SchemaGenerator) -> Schema {
 open_enum! {
     /// The timeouts and intervals of a cluster's components.
     pub enum TimingProfile {
-        /// The defaults of kubeadm.
+        /// The defaults of kubeadm, except for more frequent startup probes.
         Standard,
         /// Longer leases, election timeouts and probe periods, for hosts that emulate the CPUs of their guests. This
         /// differs from production clusters.

@@ -33,6 +33,8 @@ pub fn page() -> String {
          A timing profile is a set of timeouts and intervals for the components of a cluster. The `Standard` profile keeps the defaults of\n\
          Kubernetes. The `Relaxed` profile sets the values in the table below. It is meant for hosts that emulate the CPUs of their machines,\n\
          where the default timeouts are too short, and it deliberately differs from production.\n\n\
+         With `Standard`, only the startup probes differ from those of kubeadm: they run every second for the static pods of the control\n\
+         plane, and CoreDNS has one too. A startup probe ends at its first success, so it only makes a pod Ready sooner after it has started.\n\n\
          Set `spec.timingProfile` of a HypervisorHost to choose the profile of its clusters. The default is `Relaxed` if\n\
          `spec.libvirt.domainType` is `qemu`, and `Standard` otherwise. `status.timingProfile` of a DevCluster shows the profile that the\n\
          cluster was created with.\n\n\

@@ -1,6 +1,6 @@
 //! Timing profiles: periods and timeouts of the cluster components.
 //!
-//! `Standard` keeps the defaults of Kubernetes. `Relaxed` is for hosts that emulate the processors of their guests. With
+//! `Standard` keeps the defaults of Kubernetes in a running cluster; only its startup probes are more frequent. `Relaxed` is for hosts that emulate the processors of their guests. With
 //! the default settings, an idle control plane uses more than one core on such a host, and leases expire because
 //! components renew them too late.
 //!
@@ -9,7 +9,7 @@
 //! kubeadm's own `timeouts` are the same in both profiles: several times the defaults. `Relaxed` deliberately keeps two
 //! defaults:
 //!
-//! - the period of startup probes (10 s), so that Kubernetes notices soon when a component has started;
+//! - the period of startup probes (10 s), because each probe takes CPU time from the component that starts;
 //! - the period in which the kubelet reads static pod manifests (20 s, in addition to inotify).
 
 use seedbed_crds::TimingProfile;

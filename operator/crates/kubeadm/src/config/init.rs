@@ -93,9 +93,7 @@ fn init_configuration(
             "groups": [TOKEN_GROUP],
         }]);
     }
-    if static_pod_patches::has_patches(timing) {
-        document["patches"] = json!({"directory": KUBEADM_PATCHES_DIR});
-    }
+    document["patches"] = json!({"directory": KUBEADM_PATCHES_DIR});
     document
 }
 

@@ -25,18 +25,22 @@ const COMPONENTS: [(&str, &[&str]); 4] = [
     ("kube-scheduler", PROBES),
 ];
 
-pub(super) fn has_patches(timing: TimingProfile) -> bool {
-    [SettingTarget::StaticPodProbe, SettingTarget::CoreDnsProbe]
-        .into_iter()
-        .any(|target| target.settings(timing).next().is_some())
-}
+/// The number of startup probes in kubeadm's timeout for a component, which is 15 minutes.
+const STARTUP_ATTEMPTS: u32 = 900;
 
-/// Renders a strategic merge patch for each pod. Returns no patches if the profile changes no probes.
+/// Renders a strategic merge patch for each pod.
 pub(super) fn patches(timing: TimingProfile) -> Result<Vec<GuestFile>, RenderError> {
-    if !has_patches(timing) {
-        return Ok(Vec::new());
+    let mut static_pod_probes = probes(timing, SettingTarget::StaticPodProbe);
+    let mut dns_probes = probes(timing, SettingTarget::CoreDnsProbe);
+    // kubeadm's probes notice only every ten seconds that a component has started. A startup probe ends at its first success, and
+    // the kubelet then runs the readiness probe at once, so a running cluster has the same probes as in production.
+    if timing != TimingProfile::Relaxed {
+        let mut probe =
+            json!({"initialDelaySeconds": 1, "periodSeconds": 1, "failureThreshold": STARTUP_ATTEMPTS});
+        static_pod_probes.insert("startupProbe".into(), probe.clone());
+        probe["httpGet"] = json!({"path": "/ready", "port": 8181});
+        dns_probes.insert("startupProbe".into(), probe);
     }
-    let static_pod_probes = probes(timing, SettingTarget::StaticPodProbe);
     let mut files = COMPONENTS
         .iter()
         .map(|(component, supported)| {
@@ -45,7 +49,7 @@ pub(super) fn patches(timing: TimingProfile) -> Result<Vec<GuestFile>, RenderErr
             file(component, &pod_spec(component, probes))
         })
         .collect::<Result<Vec<_>, _>>()?;
-    let dns = pod_spec("coredns", probes(timing, SettingTarget::CoreDnsProbe));
+    let dns = pod_spec("coredns", dns_probes);
     files.push(file("corednsdeployment", &json!({"spec": {"template": dns}}))?);
     Ok(files)
 }
