@@ -40,7 +40,7 @@ wait_for_api_server() {
       tail --quiet --lines 5 /var/log/containers/etcd-*.log /var/log/containers/kube-apiserver-*.log || true
       fail "the API server is not ready after $patience s; the last log lines of etcd and the API server are above"
     fi
-    sleep 1
+    sleep 0.4
   done
 }
 

@@ -45,8 +45,9 @@ wait_for() {
 # The kubelet starts at boot, with the old addresses and the old revisions of etcd.
 stop_node() {
   local task
+  # keepalived takes a second to end.
+  systemctl --no-block stop keepalived.service
   stop_kubelet
-  systemctl stop keepalived.service
   systemctl start containerd.service
   for task in $(ctr --namespace k8s.io tasks ls --quiet); do ctr --namespace k8s.io tasks kill --all --signal SIGKILL "$task" || true; done
   wait_for 'the control plane did not stop' control_plane_is_stopped
@@ -122,6 +123,7 @@ if [ "$role" = first ]; then
   rebuild_etcd
 fi
 phase network
+systemctl stop keepalived.service
 wait_for "the machine did not get the name $node and the address $address" has_identity
 [ ! -e /etc/seedbed/pod-routes ] || systemctl restart seedbed-pod-network.service
 phase api-server
