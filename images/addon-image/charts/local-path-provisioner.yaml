@@ -1,1 +1,5 @@
 storageClass: {defaultClass: true}
+# It starts within a second, and the chart's probes would notice that only after 5 to 10 seconds.
+health:
+  startupProbe: {initialDelaySeconds: 1, periodSeconds: 1, failureThreshold: 300}
+  readinessProbe: {initialDelaySeconds: 0}
