@@ -83,11 +83,38 @@ impl Error {
     /// Returns the error of a client with its innermost cause, such as a refused connection.
     pub(crate) fn api(purpose: impl Into<String>, error: &(dyn std::error::Error + 'static)) -> Self {
         let cause = match error.downcast_ref() {
-            Some(kube::Error::Api(status)) => status.message.clone(),
+            Some(kube::Error::Api(status)) => without_noise(&status.message),
             _ => {
                 std::iter::successors(Some(error), |error| error.source()).last().unwrap_or(error).to_string()
             }
         };
         Self::Api { purpose: purpose.into(), cause }
+    }
+}
+
+/// Shortens the API server's rejection of an object, which repeats the object's name and quotes regular expressions.
+fn without_noise(message: &str) -> String {
+    let Some((_, causes)) = message.split_once("\" is invalid: ") else { return message.to_owned() };
+    let mut causes = causes.replace(": Invalid value: ", ": ");
+    while let Some((before, rest)) = causes.split_once(" (e.g. '")
+        && let Some((_, after)) = rest.split_once("')")
+    {
+        causes = [before, after].concat();
+    }
+    causes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejection_keeps_only_the_fields_and_their_causes() {
+        let message = r#"DevCluster.seedbed.dev "Dev" is invalid: [metadata.name: Invalid value: "Dev": must be lower case (e.g. 'example.com', regex used for validation is '[a-z]([a-z])*'), spec.controlPlane: Invalid value: must be odd]"#;
+        assert_eq!(
+            without_noise(message),
+            r#"[metadata.name: "Dev": must be lower case, spec.controlPlane: must be odd]"#
+        );
+        assert_eq!(without_noise("forbidden"), "forbidden");
     }
 }
