@@ -1,7 +1,7 @@
 //! Names our command for one that a user knows from kind, k3d or minikube.
 
 /// The first words of the other tool's command, and what does the same here. Longer ones come first.
-const COMMANDS: [(&str, &str); 26] = [
+const COMMANDS: [(&str, &str); 29] = [
     ("create cluster", "cluster create NAME"),
     ("delete clusters", "cluster delete NAME…"),
     ("delete cluster", "cluster delete NAME"),
@@ -20,6 +20,9 @@ const COMMANDS: [(&str, &str); 26] = [
     ("upgrade list", "cluster describe NAME"),
     ("upgrade rollback", "upgrade cancel NAME"),
     ("profile list", "cluster list"),
+    ("addon list", "addon load --help"),
+    ("addon enable", "cluster create NAME --addon ADDON"),
+    ("addons", "cluster create NAME --addon ADDON"),
     ("create", "cluster create NAME"),
     ("delete", "cluster delete NAME"),
     ("get", "cluster list"),
@@ -61,8 +64,9 @@ mod tests {
         for (other, ours) in COMMANDS {
             let error = Cli::try_parse_with_tips(&words(&format!("x --instance a {other}"))).unwrap_err();
             assert!(error.to_string().contains(&format!("`kubectl seedbed {ours}`")), "{error}");
+            let parsed = Cli::try_parse_from(words(&format!("x {}", ours.to_lowercase().replace('…', ""))));
             assert!(
-                Cli::try_parse_from(words(&format!("x {}", ours.to_lowercase().replace('…', "")))).is_ok(),
+                parsed.err().is_none_or(|error| error.kind() == clap::error::ErrorKind::DisplayHelp),
                 "{ours}"
             );
         }
