@@ -45,7 +45,11 @@ pub(super) async fn check(
         let Some(child) =
             seed.child(cluster).await?.filter(|_| state.has(condition::CONTROL_PLANE_READY, "True"))
         else {
-            console.print(&format!("{name}: not checked, because its control plane is not ready"));
+            let hibernation = cluster.status.as_ref().and_then(|status| status.hibernation.as_ref());
+            let is_hibernated =
+                hibernation.is_some_and(|found| found.stage == seedbed_crds::HibernationStage::Hibernated);
+            let why = if is_hibernated { "it is hibernated" } else { "its control plane is not ready" };
+            console.print(&format!("{name}: not checked, because {why}"));
             continue;
         };
         let findings = findings(&child, &state).await;

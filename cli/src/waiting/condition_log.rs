@@ -104,7 +104,7 @@ fn needs_attention(reason: &str) -> bool {
 }
 
 /// Reasons that can last until the user acts, although the object is not stalled.
-const WAITING_REASONS: [&str; 2] = ["InsufficientCapacity", "HostUnreachable"];
+const WAITING_REASONS: [&str; 3] = ["Hibernated", "InsufficientCapacity", "HostUnreachable"];
 
 /// Returns the text for a condition. Returns `None` if it has no information yet, or only repeats that of
 /// another condition or object.
@@ -157,6 +157,14 @@ mod tests {
 
     fn texts(log: &mut ConditionLog, object: &State) -> Vec<String> {
         log.lines_for(object).into_iter().map(|line| line.text).collect()
+    }
+
+    #[test]
+    fn hibernation_is_shown_as_an_obstacle() {
+        let cluster =
+            state_with("DevCluster", "AddonsReady", "False", "Hibernated", "the cluster is hibernated");
+        let lines = ConditionLog::default().lines_for(&cluster);
+        assert!(lines[0].is_milestone && lines[0].is_obstacle, "{lines:?}");
     }
 
     #[test]
