@@ -44,8 +44,8 @@ build_state() {
 # Typical build times with two cores, by cache label.
 usual_time() {
   case $1 in
-    go-kubernetes-* | conformance-v*) printf '5 to 15 min' ;;
-    go-coredns-* | go-containerd-* | guest-base-*) printf '1 to 4 min' ;;
+    go-kubernetes-* | go-cilium-* | conformance-v*) printf '5 to 15 min' ;;
+    go-coredns-* | go-containerd-* | guest-base-* | cilium-base-*) printf '1 to 4 min' ;;
     addon-* | flannel) printf '2 to 10 min' ;;
     *) printf 'less than 2 min' ;;
   esac
