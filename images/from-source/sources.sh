@@ -9,11 +9,11 @@ use_own_go_settings() {
   [ "$(go env GOSUMDB)" != off ] || fail "Go's checksum database is disabled (GOSUMDB=off), but it has to verify modules: unset GOSUMDB"
 }
 
-# new_module FOLDER: creates a Go module in the folder, and enters it.
+# new_module FOLDER [NAME]: creates a Go module in the folder, and enters it.
 new_module() {
   mkdir -p "$1"
   cd "$1" || exit
-  go mod init build.invalid/wrapper 2>log || { cat log >&2; fail "go mod init failed"; }
+  go mod init "${2:-build.invalid/wrapper}" 2>log || { cat log >&2; fail "go mod init failed"; }
 }
 
 # compile BIN COMMAND@VERSION... [./FOLDER...]: compiles commands with the Go module in the current folder, which build_state observes.
