@@ -232,16 +232,17 @@ fn existing(job: &Job) -> Option<ExistingAddonJob> {
 #[cfg(test)]
 mod tests {
     use seedbed_crds::{Cni, CniType};
-    use seedbed_planner::pod_network::{self, ClusterAddresses};
+    use seedbed_planner::pod_network::{self, ClusterFacts};
 
     use super::*;
 
     #[test]
     fn pod_network_is_installed_on_a_node_that_is_not_ready() {
-        let cluster = ClusterAddresses {
+        let cluster = ClusterFacts {
             pod_cidr: "10.100.0.0/16",
             api_server: ("10.64.3.11", 6443),
             gateway: [10, 64, 3, 1].into(),
+            shares_kernel: false,
         };
         let cni = Cni { type_: CniType::Cilium, ..Cni::default() };
         let addon = pod_network::addon(&cni, cluster).unwrap();

@@ -7,12 +7,14 @@ use serde_json::{Map, Value, json};
 
 /// The facts about a cluster that the charts need.
 #[derive(Debug, Clone, Copy)]
-pub struct ClusterAddresses<'a> {
+pub struct ClusterFacts<'a> {
     pub pod_cidr: &'a str,
     /// The host and port of the API server. Cilium uses them, so that it also works without kube-proxy.
     pub api_server: (&'a str, u16),
     /// The host's address in the cluster's network.
     pub gateway: Ipv4Addr,
+    /// Whether the nodes are container machines.
+    pub shares_kernel: bool,
 }
 
 /// Returns name and namespace of the pod network's Helm release; none if no chart installs it.
@@ -26,9 +28,9 @@ pub fn release(type_: CniType) -> Option<(&'static str, &'static str)> {
 }
 
 /// Returns the add-on that installs the pod network; none if no chart does.
-pub fn addon(cni: &Cni, cluster: ClusterAddresses<'_>) -> Option<Addon> {
+pub fn addon(cni: &Cni, cluster: ClusterFacts<'_>) -> Option<Addon> {
     let (name, namespace) = release(cni.type_)?;
-    let ClusterAddresses { pod_cidr, api_server: (host, port), gateway } = cluster;
+    let ClusterFacts { pod_cidr, gateway, .. } = cluster;
     let (chart, version, defaults) = match cni.type_ {
         CniType::Bridge | CniType::None => return None,
         // The image of the add-ons contains this chart. Like kube-proxy, Flannel uses nftables.
@@ -39,13 +41,7 @@ pub fn addon(cni: &Cni, cluster: ClusterAddresses<'_>) -> Option<Addon> {
         CniType::Cilium => (
             Some("oci://quay.io/cilium/charts/cilium"),
             Some("1.20.5"),
-            json!({
-                "ipam": {"mode": "kubernetes"},
-                "k8sServiceHost": host,
-                "k8sServicePort": port,
-                // A second replica needs another node.
-                "operator": {"replicas": 1},
-            }),
+            cilium_defaults(&cni.values, cluster),
         ),
         CniType::Calico => (
             Some(
@@ -87,6 +83,38 @@ pub fn addon(cni: &Cni, cluster: ClusterAddresses<'_>) -> Option<Addon> {
     })
 }
 
+/// The key of the ConfigMap `cilium-config` that has the address of the API server. The job that starts a clone looks for it.
+const CILIUM_API_SERVER_KEY: &str = "seedbed-api-server";
+
+fn cilium_defaults(of_user: &Map<String, Value>, cluster: ClusterFacts<'_>) -> Value {
+    let (host, port) = cluster.api_server;
+    let mut values = json!({
+        "ipam": {"mode": "kubernetes"},
+        "k8sServicePort": port,
+        // A second replica needs another node.
+        "operator": {"replicas": 1},
+    });
+    // Pods read the address from a ConfigMap, so that those of a clone start with their own, also if the source is a peer. The chart
+    // rejects two ways to set it.
+    if !["k8sServiceHost", "k8sServiceHostRef"].iter().any(|key| of_user.contains_key(*key)) {
+        values["extraConfig"] = json!({CILIUM_API_SERVER_KEY: host});
+        values["k8sServiceHostRef"] = json!({"name": "cilium-config", "key": CILIUM_API_SERVER_KEY});
+    }
+    // The agent then starts Envoy itself once a policy needs it. A DaemonSet would need an image that cannot be built from source.
+    if !of_user.contains_key("envoy") {
+        values["envoy"] = json!({"enabled": false});
+    }
+    // These are the chart's lists without SYS_MODULE, which no container machine has, and without SYS_RESOURCE, which sandboxed hosts
+    // do not have. A container that asks for a missing capability does not start.
+    if cluster.shares_kernel {
+        values["securityContext"] = json!({"capabilities": {
+            "ciliumAgent": ["CHOWN", "DAC_OVERRIDE", "FOWNER", "IPC_LOCK", "KILL", "NET_ADMIN", "NET_RAW", "SETGID", "SETUID", "SYS_ADMIN", "SYSLOG"],
+            "cleanCiliumState": ["NET_ADMIN", "SYS_ADMIN"],
+        }});
+    }
+    values
+}
+
 /// Returns whether the pod network enforces `NetworkPolicy` objects without an add-on; none if only the user knows.
 pub fn enforces_policies(cni: &Cni) -> Option<bool> {
     match cni.type_ {
@@ -122,10 +150,11 @@ mod tests {
     use super::*;
 
     fn install(type_: CniType, values: Value) -> Option<Addon> {
-        let cluster = ClusterAddresses {
+        let cluster = ClusterFacts {
             pod_cidr: "10.100.0.0/16",
             api_server: ("10.64.0.11", 6443),
             gateway: [10, 64, 0, 1].into(),
+            shares_kernel: false,
         };
         addon(&Cni { type_, values: object(values) }, cluster)
     }
@@ -177,10 +206,23 @@ mod tests {
         let values = install(CniType::Cilium, changed).unwrap().values;
         assert_eq!(values["operator"], json!({"replicas": 2}));
         assert_eq!(values["kubeProxyReplacement"], true);
-        assert_eq!(values["k8sServiceHost"], "10.64.0.11");
+        assert_eq!(values["extraConfig"][CILIUM_API_SERVER_KEY], "10.64.0.11");
         let values = install(CniType::Flannel, json!({"flannel": {"backend": "host-gw"}})).unwrap().values;
         assert_eq!(values["flannel"]["backend"], "host-gw");
         assert_eq!(values["flannel"]["enableNFTables"], true);
+    }
+
+    #[test]
+    fn cilium_leaves_its_address_and_envoy_to_a_user_who_sets_them() {
+        let own = json!({"k8sServiceHost": "auto", "envoy": {"log": {"defaultLevel": "debug"}}});
+        let values = install(CniType::Cilium, own.clone()).unwrap().values;
+        assert_eq!((values.get("k8sServiceHostRef"), &values["envoy"]), (None, &own["envoy"]));
+    }
+
+    #[test]
+    fn cilium_has_the_version_of_the_provided_chart_and_images() {
+        let version = install(CniType::Cilium, json!({})).unwrap().version.unwrap();
+        assert!(include_str!("../../../../images/versions.env").contains(&format!("\nCILIUM=v{version}\n")));
     }
 
     #[test]

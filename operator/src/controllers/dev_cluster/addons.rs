@@ -8,7 +8,7 @@ use seedbed_crds::Addon;
 use seedbed_pki::{IssuedCertificate, Lifetime};
 use seedbed_planner::addons::{self, AddonChange, AddonJob, AddonObservation, Addons, DesiredAddon};
 use seedbed_planner::names::ingress_domain;
-use seedbed_planner::pod_network::{self, ClusterAddresses};
+use seedbed_planner::pod_network::{self, ClusterFacts};
 use seedbed_planner::upgrade::Version;
 use seedbed_planner::{Observed, format, ipam};
 pub use status::{condition, is_installed, is_working};
@@ -131,12 +131,13 @@ fn find_addon(scope: &ClusterScope, name: &str) -> Option<Addon> {
     }
     let address = api_server_address(&metadata::name(&scope.cluster), scope.stored.as_ref())?;
     let endpoint = ClusterConfig::endpoint(address);
-    let addresses = ClusterAddresses {
+    let facts = ClusterFacts {
         pod_cidr: &spec.network.pod_cidr,
         api_server: (&endpoint.host, endpoint.port),
         gateway: ipam::gateway(&scope.allocations()?.node_cidr)?,
+        shares_kernel: scope.config.as_ref()?.shares_kernel,
     };
-    pod_network::addon(&spec.cni, addresses).filter(|network| network.name == name)
+    pod_network::addon(&spec.cni, facts).filter(|network| network.name == name)
 }
 
 /// `state` is the observation that the change follows from. It has the UIDs of the Jobs.
