@@ -299,8 +299,8 @@ pub(crate) enum Command {
 pub(crate) enum AddonCommand {
     /// Download or build the images of add-ons, and make them available to all clusters of the instance.
     Load {
-        /// The add-ons to load: `flannel`, `kube-network-policies`, `local-path-provisioner`, `metallb`, `metrics-server` or
-        /// `traefik`.
+        /// The add-ons to load: `acme`, `cert-manager`, `cilium`, `flannel`, `kube-network-policies`, `local-path-provisioner`,
+        /// `metallb`, `metrics-server` or `traefik`.
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
     },

@@ -108,8 +108,8 @@ fn scripts_have_branches_for_the_addons() {
     assert!(special.is_subset(&names(|_| true)), "{special:?}");
     // The default branch installs a chart of the installer image, which these add-ons do not have.
     assert!(special.is_superset(&names(|addon| !addon.has_images())), "{special:?}");
-    // Flannel has a script of its own.
-    assert_eq!(branches(&build), names(|addon| addon.has_images() && addon != BuiltInAddon::Flannel));
+    let has_own_script = |addon: BuiltInAddon| path(BUILD_SCRIPT).with_file_name(addon.name()).exists();
+    assert_eq!(branches(&build), names(|addon| addon.has_images() && !has_own_script(addon)));
 }
 
 #[test]

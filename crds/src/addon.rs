@@ -4,20 +4,22 @@ use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::built_in_addon::BuiltInAddon;
 use crate::upgrade_checks::preserve_unknown_fields;
 
 /// A Helm chart or a manifest that is installed in the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = ("self.name == 'longhorn' || has(self.chart) || has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']", "name must be cert-manager, kube-network-policies, local-path-provisioner, longhorn, metallb, metrics-server or traefik; for another add-on, set chart or manifest"),
+    validation = ("self.name == 'acme' || self.name == 'longhorn' || has(self.chart) || has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']", "name must be acme, cert-manager, kube-network-policies, local-path-provisioner, longhorn, metallb, metrics-server or traefik; for another add-on, set chart or manifest"),
     validation = ("!has(self.version) || has(self.chart)", "version requires chart: the built-in add-ons have a fixed version"),
     validation = ("!has(self.version) || !has(self.chart) || self.chart.startsWith('oci://')", "version requires a chart with an oci:// URL: any other URL already refers to one version of a chart"),
     validation = ("!has(self.manifest) || !has(self.chart) && !has(self.values)", "manifest cannot be combined with chart or values: remove them, or remove manifest")
 )]
 pub struct Addon {
     /// The name of the Helm release. If neither `chart` nor `manifest` is set, the name selects a built-in add-on:
-    /// `cert-manager` issues certificates, and `longhorn` provides replicated volumes; both need internet access.
+    /// `cert-manager` issues certificates, and `acme` runs an ACME server for it. `longhorn` provides replicated
+    /// volumes, and needs internet access.
     /// `kube-network-policies` enforces NetworkPolicies with `cni.type: Bridge`. `local-path-provisioner` provides
     /// volumes on the nodes' disks. `metallb` implements Services of type `LoadBalancer`. `metrics-server` provides
     /// metrics for `kubectl top` and autoscalers. `traefik` serves Ingresses and Gateway routes, and needs a load
@@ -51,6 +53,11 @@ pub struct Addon {
 }
 
 impl Addon {
+    /// Returns the built-in add-on that this entry selects; none if it has its own chart or manifest.
+    pub fn built_in(&self) -> Option<BuiltInAddon> {
+        BuiltInAddon::named(&self.name).filter(|_| self.chart.is_none() && self.manifest.is_none())
+    }
+
     /// Returns the namespace of the Helm release.
     pub fn release_namespace(&self) -> &str {
         self.namespace.as_deref().unwrap_or(&self.name)

@@ -6,8 +6,12 @@
 /// An add-on that needs no `chart` and no `manifest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BuiltInAddon {
+    /// Runs an ACME server that validates challenges inside the cluster.
+    Acme,
     /// Issues certificates.
     CertManager,
+    /// The pod network of `cni.type: Cilium`.
+    Cilium,
     /// The pod network of `cni.type: Flannel`.
     Flannel,
     /// Enforces NetworkPolicies.
@@ -26,8 +30,10 @@ pub enum BuiltInAddon {
 
 impl BuiltInAddon {
     /// All add-ons, in the order of their names.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
+        Self::Acme,
         Self::CertManager,
+        Self::Cilium,
         Self::Flannel,
         Self::NetworkPolicies,
         Self::LocalPathProvisioner,
@@ -49,7 +55,9 @@ impl BuiltInAddon {
     /// Returns the name of its Helm release.
     pub const fn name(self) -> &'static str {
         match self {
+            Self::Acme => "acme",
             Self::CertManager => "cert-manager",
+            Self::Cilium => "cilium",
             Self::Flannel => "flannel",
             Self::NetworkPolicies => "kube-network-policies",
             Self::LocalPathProvisioner => "local-path-provisioner",
@@ -63,8 +71,11 @@ impl BuiltInAddon {
     /// Returns true if `kubectl seedbed addon load` provides its images. The other add-ons need internet access.
     pub fn has_images(self) -> bool {
         match self {
-            Self::CertManager | Self::Longhorn => false,
-            Self::Flannel
+            Self::Longhorn => false,
+            Self::Acme
+            | Self::CertManager
+            | Self::Cilium
+            | Self::Flannel
             | Self::NetworkPolicies
             | Self::LocalPathProvisioner
             | Self::MetalLb
@@ -75,6 +86,6 @@ impl BuiltInAddon {
 
     /// Returns true if `spec.cni` selects it, and not `spec.addons`.
     pub fn is_pod_network(self) -> bool {
-        self == Self::Flannel
+        matches!(self, Self::Cilium | Self::Flannel)
     }
 }

@@ -26,6 +26,9 @@ const RECIPE: &str = "ba6e76401e5c4770cd30333981a9e47e98cc400880fa9229c6c3e69d73
 /// An add-on or pod network whose images Seedbed can provide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Addon {
+    Acme,
+    CertManager,
+    Cilium,
     Flannel,
     NetworkPolicies,
     LocalPathProvisioner,
@@ -35,7 +38,10 @@ pub enum Addon {
 }
 
 impl Addon {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 9] = [
+        Self::Acme,
+        Self::CertManager,
+        Self::Cilium,
         Self::Flannel,
         Self::NetworkPolicies,
         Self::LocalPathProvisioner,
@@ -54,6 +60,21 @@ impl Addon {
     /// Returns its name, and its images with the keys of their versions. The first version is that of the add-on.
     fn facts(self) -> (&'static str, &'static [(&'static str, &'static str)]) {
         match self {
+            Self::Acme => ("acme", &[("ghcr.io/letsencrypt/pebble", "PEBBLE")]),
+            Self::CertManager => (
+                "cert-manager",
+                &[
+                    ("quay.io/jetstack/cert-manager-controller", "CERT_MANAGER"),
+                    ("quay.io/jetstack/cert-manager-webhook", "CERT_MANAGER"),
+                    ("quay.io/jetstack/cert-manager-cainjector", "CERT_MANAGER"),
+                    ("quay.io/jetstack/cert-manager-acmesolver", "CERT_MANAGER"),
+                    ("quay.io/jetstack/cert-manager-startupapicheck", "CERT_MANAGER"),
+                ],
+            ),
+            Self::Cilium => (
+                "cilium",
+                &[("quay.io/cilium/cilium", "CILIUM"), ("quay.io/cilium/operator-generic", "CILIUM")],
+            ),
             Self::Flannel => (
                 "flannel",
                 &[
@@ -99,24 +120,17 @@ impl FromStr for Addon {
 pub fn addon_images(session: &Session<'_>, addon: Addon) -> Result<PathBuf> {
     let (name, parts) = addon.facts();
     let version = pinned(parts.first().map_or("", |(_, key)| key))?;
+    // The tags of Pebble's images have no "v".
+    let prefix = if addon == Addon::Acme { "v" } else { "" };
     let images = parts
         .iter()
-        .map(|(image, key)| Ok(format!("{image}:{}", pinned(key)?)))
+        .map(|(image, key)| Ok(format!("{image}:{}", pinned(key)?.trim_start_matches(prefix))))
         .collect::<Result<Vec<_>>>()?;
     let digests = cache::digest(images::PINNED_DIGESTS.as_bytes());
     let inputs = format!("{} {} {RECIPE} {digests}", images.join(" "), pinned("GUEST_SUITE")?);
     let entry = Entry::new(session, &format!("download-{name}-{version}"), &inputs);
     let probe = || images.first().map_or(Ok(()), |image| images::probe(session, image));
-    let build = |programs: &Path| {
-        // Only this part needs root.
-        kube_proxy_base(session)?;
-        if addon == Addon::Flannel {
-            return compile(session, "flannel", &[""; 0]);
-        }
-        let arguments =
-            [name.as_ref(), programs.as_os_str()].into_iter().chain(images.iter().map(OsStr::new));
-        compile(session, "addon-build", &arguments.collect::<Vec<_>>())
-    };
+    let build = |programs: &Path| build(session, addon, programs, &images);
     let mut offers =
         vec![Offer::official(&entry, probe, |folder, scratch| download(session, &images, folder, scratch))];
     if addon == Addon::Traefik {
@@ -129,6 +143,23 @@ pub fn addon_images(session: &Session<'_>, addon: Addon) -> Result<PathBuf> {
     }
     offers.push(Offer::build(session, || build(Path::new(""))));
     provide(session, name, version, &offers)
+}
+
+/// Builds the images with the binaries in `programs`, or from source if that path is empty. Only the base layers need root.
+fn build(session: &Session<'_>, addon: Addon, programs: &Path, images: &[String]) -> Result<PathBuf> {
+    let run = |script, first: &[&OsStr]| {
+        let arguments: Vec<_> = first.iter().copied().chain(images.iter().map(OsStr::new)).collect();
+        compile(session, script, &arguments)
+    };
+    match addon {
+        Addon::CertManager => run("cert-manager", &[]),
+        Addon::Cilium => {
+            run("cilium", &[assemble(session, "cilium-base", &[&pinned("GUEST_SUITE")?])?.as_os_str()])
+        }
+        Addon::Flannel => kube_proxy_base(session).and_then(|_| compile(session, "flannel", &[""; 0])),
+        _ => kube_proxy_base(session)
+            .and_then(|_| run("addon-build", &[addon.name().as_ref(), programs.as_os_str()])),
+    }
 }
 
 fn download(session: &Session<'_>, references: &[String], folder: &Path, scratch: &Path) -> Result<()> {

@@ -49,7 +49,7 @@ pub fn install_addon(
     proxy: Option<HttpProxy>,
 ) -> JobRequest {
     let mut environment = vec![("VALUES", json!(addon.values).to_string())];
-    // Longhorn leaves the default StorageClass to an add-on that may not be installed yet.
+    // Longhorn leaves the default StorageClass to an add-on that may not be installed yet, and acme looks for cert-manager.
     let names: Vec<&str> = all.iter().map(|addon| addon.name.as_str()).collect();
     environment.push(("ADDONS", names.join(" ")));
     environment.extend(addon.chart.clone().map(|chart| ("CHART", chart)));
@@ -199,10 +199,11 @@ fn unpulled_image(addon: &str, pods: &[Pod]) -> Option<String> {
     let statuses = pods.iter().filter_map(|pod| pod.status.as_ref());
     let containers =
         statuses.flat_map(|pod| pod.init_container_statuses.iter().chain(&pod.container_statuses).flatten());
+    // The namespace can have pods of others.
+    let repository = if addon == BuiltInAddon::Acme.name() { "letsencrypt/pebble" } else { addon };
     let mut unpulled = containers.filter(|container| {
         let reason = container.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref());
-        // The namespace can have pods of others. The repositories of all these images contain the add-on's name.
-        matches!(reason, Some("ErrImagePull" | "ImagePullBackOff")) && container.image.contains(addon)
+        matches!(reason, Some("ErrImagePull" | "ImagePullBackOff")) && container.image.contains(repository)
     });
     let container = unpulled.next()?;
     let cause =

@@ -91,9 +91,13 @@ pub(crate) async fn load_images(
     console: &Console,
 ) -> Result<(), Error> {
     let Some(instance) = &seed.instance else { return Ok(()) };
-    let policies = blueprint.addons().find(|name| *name == BuiltInAddon::NetworkPolicies.name());
-    let flannel = blueprint.has_cni(CniType::Flannel).then_some(BuiltInAddon::Flannel.name());
-    let names: Vec<String> = flannel.into_iter().chain(policies).map(str::to_owned).collect();
+    let networks = [(CniType::Cilium, BuiltInAddon::Cilium), (CniType::Flannel, BuiltInAddon::Flannel)];
+    let network = networks.into_iter().filter_map(|(type_, addon)| blueprint.has_cni(type_).then_some(addon));
+    let names: Vec<String> = network
+        .chain(blueprint.addons().filter_map(BuiltInAddon::named).filter(|addon| !addon.is_pod_network()))
+        .filter(|addon| addon.has_images() && !BuiltInAddon::DEFAULTS.contains(addon))
+        .map(|addon| addon.name().to_owned())
+        .collect();
     if !names.is_empty()
         && instance.existing_settings()?.mode != seedbed_seed::LibvirtMode::None
         && let Err(error) = addon::load(instance, &names, console).await

@@ -4,8 +4,7 @@
 //! says what is installed, even after a snapshot was restored.
 
 use ipnet::Ipv4Net;
-use seedbed_crds::BuiltInAddon;
-use seedbed_crds::DevClusterSpec;
+use seedbed_crds::{Addon, BuiltInAddon, DevClusterSpec};
 use serde_json::{Value, json};
 
 use crate::names::addon_revision;
@@ -69,12 +68,21 @@ pub fn desired(cluster: &DevClusterSpec, version: Version, node_cidr: Option<Ipv
     // A later operator may install another version of the chart, but not because of that alone.
     let network = pod_network::release(cni.type_)
         .map(|release| DesiredAddon { is_network: true, ..desired(release, with_addresses(json!(cni))) });
-    let addons = cluster.addons.iter().map(|addon| DesiredAddon {
-        is_independent: addon.chart.is_none() && addon.manifest.is_none() && addon.values.is_empty(),
+    // With cert-manager, acme has a ClusterIssuer, which the API server accepts only once cert-manager runs.
+    let cert_manager = cluster.addons.iter().position(|addon| addon.name == BuiltInAddon::CertManager.name());
+    let has_issuer = |addon: &Addon| cert_manager.is_some() && addon.built_in() == Some(BuiltInAddon::Acme);
+    let mut ordered: Vec<_> = cluster.addons.iter().enumerate().collect();
+    ordered.sort_by_key(|(index, addon)| {
+        (Some(*index).max(cert_manager.filter(|_| has_issuer(addon))), has_issuer(addon))
+    });
+    let addons = ordered.into_iter().map(|(_, addon)| DesiredAddon {
+        is_independent: addon.built_in().is_some() && addon.values.is_empty() && !has_issuer(addon),
         ..desired(
             (&addon.name, addon.release_namespace()),
             if WITH_ADDRESSES.contains(&addon.name.as_str()) {
                 with_addresses(json!(addon))
+            } else if has_issuer(addon) {
+                json!([addon, BuiltInAddon::CertManager.name()])
             } else {
                 json!(addon)
             },

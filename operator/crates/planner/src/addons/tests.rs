@@ -216,3 +216,17 @@ fn clone_installs_again_only_what_has_addresses() {
     assert_eq!(changed, ["flannel", "metallb", "traefik"]);
     assert_eq!(source, revisions(Value::Null, "10.64.1.0/24"));
 }
+
+#[test]
+fn acme_waits_for_cert_manager_and_follows_its_removal() {
+    let of = |names: &[&str]| {
+        let addons: Value = names.iter().map(|name| json!({"name": name})).collect();
+        let spec = serde_json::from_value(json!({"version": "v1.35.4", "addons": addons})).unwrap();
+        desired(&spec, Version::parse("v1.35.4").unwrap(), None)
+    };
+    let (both, mut jobs) = (of(&["acme", "cert-manager", "traefik"]), Vec::new());
+    let running = job("cert-manager", &both[0].revision, ChildJobState::Running);
+    assert_eq!(next(&both, &with_jobs(&[running])), None);
+    assert_eq!(settle(&both, &mut jobs), ["cert-manager", "acme", "traefik"].map(install));
+    assert_eq!(settle(&of(&["acme", "traefik"]), &mut jobs)[0], install("acme"));
+}
