@@ -262,6 +262,8 @@ reasons! {
     NodeNotReady => "Read the message of the kubelet in the condition's message.",
     /// The node is low on disk space, memory or process IDs, or its network is not set up, so no new pods are scheduled on it.
     NodeUnderPressure => "Free the resource that the message names, or give the machine more of it.",
+    /// The kubelet reports the node as Ready, but the pod of the network plugin on that node is not Ready, so other pods get no network.
+    NetworkPluginNotReady => "Wait if the node has just started. Otherwise, read the log of the pod that the message names, and correct the plugin's settings.",
     /// The API of the child cluster is unreachable, so the state of its nodes is unknown.
     ChildClusterUnreachable => "Check that the control plane machine is running. In the meantime, the operator deletes and replaces nothing.",
     /// The control plane is not initialized yet.
@@ -319,7 +321,7 @@ reasons! {
     /// Pods of an installed add-on are not Ready.
     AddonNotReady => "Check the pods of the workload that the message names, in the child cluster.",
     /// Add-ons are being installed, updated or removed.
-    InstallingAddons => "Wait. If it takes long, read the log of the Job that the message names.",
+    InstallingAddons => "If the message names a command, run it. Otherwise wait, and if it takes long, read the log of the Job that the message names.",
     /// Helm failed to install or remove an add-on.
     AddonFailed => "Read the log of the Job that the message names. Correct the add-on in spec.addons, or delete the Job to try again.",
     /// Machines are being replaced or updated because their template changed.

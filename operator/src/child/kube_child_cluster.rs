@@ -28,8 +28,8 @@ use crate::child::{
     ApiServerVersion, ArgoCdToken, CachedState, CheckJobStatus, ChildCluster, ChildClusterError,
     ClusterCredentials, ClusterKey, EvictionResult, ExistingAddonJob, IngressCertificate, IssuerProblem,
     JobRef, JobRequest, NodeSettings, PodProblem, PodRef, ServingRequest, addons, api_server_version,
-    argocd_account, checks, ingress_certificate, inspection, issuers, jobs, node_requests, pod_problems,
-    pod_readiness, pod_states, pods, serving_certificates, token, workloads,
+    argocd_account, checks, ingress_certificate, inspection, issuers, jobs, network_plugin, node_requests,
+    pod_problems, pod_readiness, pod_states, pods, serving_certificates, token, workloads,
 };
 use crate::kube_ext::client::{self, Connection};
 
@@ -141,6 +141,10 @@ impl ChildCluster for KubeChildCluster {
         serving_certificates::approve(&self.connection.client(), request)
             .await
             .map_err(self.error("approve a CertificateSigningRequest"))
+    }
+
+    async fn network_plugin_problem(&self, node: &str) -> Result<Option<String>, ChildClusterError> {
+        network_plugin::problem(&self.connection.client(), node).await.map_err(self.error("list pods"))
     }
 
     async fn has_stale_pods(&self, node: &str, started: Timestamp) -> Result<bool, ChildClusterError> {

@@ -18,6 +18,7 @@ mod inspection;
 mod issuers;
 mod jobs;
 mod kube_child_cluster;
+mod network_plugin;
 mod node_requests;
 pub mod nodes;
 mod pod_problems;
@@ -154,6 +155,9 @@ pub trait ChildCluster: Send + Sync + 'static {
         namespace: &str,
         selector: &str,
     ) -> Result<Option<PodProblem>, ChildClusterError>;
+
+    /// Describes the pod of the network plugin on the node, if it is not Ready.
+    async fn network_plugin_problem(&self, node: &str) -> Result<Option<String>, ChildClusterError>;
 
     /// Returns true if a pod on the node still counts as Ready with a container from before the machine was `started`.
     async fn has_stale_pods(&self, node: &str, started: Timestamp) -> Result<bool, ChildClusterError>;

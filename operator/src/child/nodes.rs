@@ -59,3 +59,8 @@ pub fn kubelet_version(node: &Node) -> &str {
     let info = node.status.as_ref().and_then(|status| status.node_info.as_ref());
     info.map_or("", |info| &info.kubelet_version)
 }
+
+/// Returns false if the node's kubelet has stopped reporting.
+pub fn has_reporting_kubelet(node: &Node) -> bool {
+    ready_condition(node).is_some_and(|condition| condition.status != "Unknown")
+}

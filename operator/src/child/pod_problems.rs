@@ -1,6 +1,6 @@
 //! Says why a pod is not Ready, in the words of the scheduler or the kubelet.
 
-use k8s_openapi::api::core::v1::{ContainerStatus, Event, Pod};
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Event, Pod};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 use seedbed_planner::message::pull_error;
@@ -36,11 +36,20 @@ pub(super) async fn find(
     )
     .await?;
     let Some(pod) = found else { return Ok(None) };
-    let problem = match problem_of(&pod) {
-        Some(problem) => Some(problem),
-        None => last_warning(client, &pod).await?,
-    };
-    Ok(problem.map(|cause| PodProblem { pod: pod.name_any(), cause }))
+    Ok(cause(client, &pod).await?.map(|cause| PodProblem { pod: pod.name_any(), cause }))
+}
+
+/// Returns why the pod is not Ready, from its status or else from its events.
+pub(super) async fn cause(client: &Client, pod: &Pod) -> Result<Option<String>, kube::Error> {
+    match problem_of(pod) {
+        Some(problem) => Ok(Some(problem)),
+        None => last_warning(client, pod).await,
+    }
+}
+
+/// Returns true for the exit that containerd makes up for the containers that ran when their node lost its power.
+pub(super) fn ended_with_node(end: &ContainerStateTerminated) -> bool {
+    end.exit_code == 255 && end.reason.as_deref() == Some("Unknown")
 }
 
 pub(super) fn is_ready(pod: &Pod) -> bool {
@@ -72,7 +81,7 @@ fn container_problem(container: &ContainerStatus) -> Option<String> {
             [&end.reason, &end.message].into_iter().flatten().map(|text| text.trim()).collect::<Vec<_>>();
         let problem = format!("container {name} exited with code {}: {}", end.exit_code, words.join(": "));
         // An init container has to end.
-        return (end.exit_code != 0 || is_restarted).then_some(problem);
+        return ((end.exit_code != 0 || is_restarted) && !ended_with_node(end)).then_some(problem);
     }
     let (reason, message) = (waiting?.reason.as_ref()?, waiting?.message.as_ref()?);
     Some(pull_error(message).unwrap_or_else(|| format!("container {name}: {reason}: {message}")))
@@ -88,7 +97,7 @@ async fn last_warning(client: &Client, pod: &Pod) -> Result<Option<String>, kube
     Ok(last.and_then(|event| event.message).map(|text| shortened(&pull_error(&text).unwrap_or(text))))
 }
 
-fn shortened(text: &str) -> String {
+pub(super) fn shortened(text: &str) -> String {
     text.trim().chars().take(MAX_LENGTH).collect()
 }
 

@@ -215,7 +215,9 @@ fn changed_conditions<'a>(old: &[Condition], new: &'a [Condition]) -> Vec<&'a Co
         }
         let before = before(c);
         // Every new node starts as not Ready.
-        let is_new = c.reason == Reason::NodeNotReady.as_str() && before.is_none_or(|b| b.status == "False");
+        let is_new =
+            matches!(Reason::of(&c.reason), Some(Reason::NodeNotReady | Reason::NetworkPluginNotReady))
+                && before.is_none_or(|b| b.status == "False");
         let is_alarming = event_type(c) == EventType::Warning
             && !is_new
             && before.is_none_or(|b| b.status != c.status || b.reason != c.reason);
@@ -251,6 +253,7 @@ fn event_type(condition: &Condition) -> EventType {
         Reason::InvalidSpec,
         Reason::IssuerUnavailable,
         Reason::NameConflict,
+        Reason::NetworkPluginNotReady,
         Reason::NetworkPoliciesNotEnforced,
         Reason::NodeNotReady,
         Reason::NoHostAvailable,

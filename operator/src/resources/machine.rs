@@ -183,12 +183,19 @@ pub fn is_ready(machine: &DevMachine) -> bool {
 
 /// Returns true if the machine's node reports that it is Ready, even if it takes no new pods.
 pub fn is_working(machine: &DevMachine) -> bool {
-    is_ready(machine) || is_under_pressure(machine)
+    is_ready(machine) || takes_no_pods(machine)
 }
 
 /// Returns true if the machine's node is Ready, but takes no new pods.
-pub fn is_under_pressure(machine: &DevMachine) -> bool {
+pub fn takes_no_pods(machine: &DevMachine) -> bool {
     machine.condition(condition::READY).is_some_and(|c| c.reason == Reason::NodeUnderPressure.as_str())
+        || network_problem(machine).is_some()
+}
+
+/// Returns why the network plugin does not work on a node that reports itself as Ready.
+pub fn network_problem(machine: &DevMachine) -> Option<&str> {
+    let ready = machine.condition(condition::READY)?;
+    (ready.reason == Reason::NetworkPluginNotReady.as_str()).then_some(&ready.message)
 }
 
 /// Returns the last error of the machine's kubelet or static pod, if one keeps ending.

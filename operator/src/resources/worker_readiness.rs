@@ -96,7 +96,7 @@ fn blocked(worker: &DevMachine) -> Option<String> {
     let is_stalled = worker.condition(condition::STALLED).is_some_and(|stalled| stalled.status == "True");
     let needs_user = is_stalled
         || machine::lacks_capacity(worker)
-        || machine::is_under_pressure(worker)
+        || machine::takes_no_pods(worker)
         || machine::component_error(worker).is_some();
     let ready = worker.condition(condition::READY).filter(|_| needs_user);
     blocked_machine(worker)

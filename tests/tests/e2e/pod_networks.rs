@@ -37,7 +37,7 @@ pub async fn flannel_connects_nodes(ctx: TestContext) {
     containers[0]["command"] = json!(["/does-not-exist"]);
     let change = json!({"spec": {"template": {"spec": {"containers": containers}}}});
     flannel.patch("DaemonSet", "kube-flannel-ds", &change).await.unwrap();
-    let message = "flannel: DaemonSet kube-flannel/kube-flannel-ds has 1 of 2 replicas (pod kube-flannel-ds-";
+    let message = "flannel: DaemonSet kube-flannel/kube-flannel-ds has 1 of 2 replicas (the network plugin's pod kube-flannel/kube-flannel-ds-";
     wait_for_addons(&ctx, "False", message).await;
 
     seed.delete("NodePool", &workers).await;

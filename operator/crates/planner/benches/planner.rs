@@ -71,6 +71,7 @@ fn ready() -> MachineObservation {
                 message: String::new(),
                 settings_applied: true,
                 pressure: None,
+                network_problem: None,
                 cordoned: false,
                 cordoned_for_resize: false,
             })),

@@ -148,6 +148,8 @@ pub struct Node {
     pub message: String,
     /// What the node is short of, in the kubelet's words, if that keeps new pods away.
     pub pressure: Option<String>,
+    /// Why the network plugin does not work on the node, which the kubelet may not have noticed.
+    pub network_problem: Option<String>,
     /// Whether the node has its labels and its pod CIDR.
     pub settings_applied: bool,
     pub cordoned: bool,
@@ -484,8 +486,14 @@ fn decide_node(observed: &MachineObservation) -> Decision {
         Some(node) if let Some(resize) = &observed.power.resize => {
             resize::decide_running(observed, resize, node)
         }
-        Some(node) if !node.ready => wait(Reason::NodeNotReady, node.message.clone(), RequeueHint::Soon),
+        Some(node) if !node.ready => {
+            let causes: Vec<_> = node.network_problem.iter().chain([&node.message]).cloned().collect();
+            wait(Reason::NodeNotReady, causes.join("; "), RequeueHint::Soon)
+        }
         Some(node) if node.cordoned_for_resize => Decision::Run(Effect::UncordonAfterResize),
+        Some(Node { network_problem: Some(message), .. }) => {
+            wait(Reason::NetworkPluginNotReady, message.clone(), RequeueHint::Soon)
+        }
         Some(Node { pressure: Some(message), .. }) => {
             wait(Reason::NodeUnderPressure, message.clone(), RequeueHint::Resync)
         }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use seedbed_crds::DevCluster;
+use seedbed_crds::{DevCluster, DevMachine};
 use seedbed_planner::{Observed, pod_network};
 use seedbed_workloads::{ReleaseWorkload, unready};
 
 use crate::child::{CachedState, ChildCluster, PodProblem};
+use crate::resources::machine;
 
 /// The key of CoreDNS in [`PodProblems`].
 pub const COREDNS: &str = "Deployment kube-system/coredns";
@@ -18,11 +19,20 @@ const MAX_WORKLOADS: usize = 4;
 
 /// The workloads that lack Ready pods, with the problem of one pod if it has named one.
 #[derive(Debug, Default)]
-pub struct PodProblems(BTreeMap<String, Option<PodProblem>>);
+pub struct PodProblems {
+    of_workloads: BTreeMap<String, Option<PodProblem>>,
+    /// The problem of the network plugin. It replaces those of the pods, which only wait for it.
+    network: Option<String>,
+}
 
 impl PodProblems {
     /// Reads the pods of CoreDNS and of the add-ons, if some are not Ready.
-    pub async fn read(cluster: &DevCluster, view: &CachedState, child: &dyn ChildCluster) -> Self {
+    pub async fn read(
+        cluster: &DevCluster,
+        machines: &[DevMachine],
+        view: &CachedState,
+        child: &dyn ChildCluster,
+    ) -> Self {
         let coredns = view.coredns.known().and_then(Option::as_ref).filter(|found| !found.is_available);
         let coredns = coredns.map(|_| (COREDNS, "kube-system", COREDNS_PODS));
         let workloads = unready_workloads(cluster, view);
@@ -34,23 +44,25 @@ impl PodProblems {
             // The problem only adds to a message, which stays true without it.
             problems.insert(object.to_owned(), child.pod_problem(namespace, selector).await.ok().flatten());
         }
-        Self(problems)
+        let network = machines.iter().find_map(machine::network_problem).map(str::to_owned);
+        Self { of_workloads: problems, network }
     }
 
     /// Returns true if no condition waits for a pod.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.of_workloads.is_empty()
     }
 
     /// Returns the problem of the workload without the name of its pod.
     pub fn cause(&self, object: &str) -> Option<&str> {
-        Some(&self.0.get(object)?.as_ref()?.cause)
+        self.network.as_deref().or_else(|| Some(&self.of_workloads.get(object)?.as_ref()?.cause))
     }
 
     /// Adds the problem of the workload to a message.
     pub fn explain(&self, object: &str, message: String) -> String {
-        match self.0.get(object) {
-            Some(Some(problem)) => format!("{message} ({problem})"),
+        match (&self.network, self.of_workloads.get(object)) {
+            (Some(problem), Some(_)) => format!("{message} ({problem})"),
+            (None, Some(Some(problem))) => format!("{message} ({problem})"),
             _ => message,
         }
     }

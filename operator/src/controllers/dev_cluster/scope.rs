@@ -166,7 +166,7 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
             {
                 confirm_dns(&mut view, &**child).await;
             }
-            PodProblems::read(&cluster, &view, &**child).await
+            PodProblems::read(&cluster, &machines, &view, &**child).await
         }
         _ => PodProblems::default(),
     };

@@ -8,6 +8,7 @@ mod execute;
 mod final_snapshot;
 mod join;
 mod missing_host;
+mod network_plugin;
 mod observe;
 mod resize;
 mod scope;

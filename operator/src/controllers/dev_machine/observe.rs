@@ -15,7 +15,7 @@ use seedbed_planner::machine::{
 use seedbed_planner::{Observed, names};
 
 use super::scope::MachineScope;
-use super::{capacity, diagnosis, etcd, join, resize};
+use super::{capacity, diagnosis, etcd, join, network_plugin, resize};
 use crate::child::{ServingRequest, nodes};
 use crate::hosts::guest_jobs::{JobProgress, job_progress};
 use crate::hosts::releases;
@@ -152,6 +152,7 @@ fn node_view(
             ready: nodes::is_ready(n),
             message: nodes::not_ready_message(n),
             pressure: nodes::pressure(n),
+            network_problem: None,
             settings_applied: settings.matches(n),
             cordoned: nodes::is_cordoned(n),
             cordoned_for_resize: resize::has_cordoned(n),
@@ -329,7 +330,11 @@ async fn observe_running(
                 observed.certificates.expired =
                     details.component_error == Some(ComponentError::CertificatesExpired);
             }
-            if matches!(observed.node.found, Observed::Known(Some(_))) {
+            if let Observed::Known(Some(node)) = &mut observed.node.found {
+                // If the kubelet is down, all its pods are unready, and none is the cause.
+                if details.node.as_ref().is_some_and(nodes::has_reporting_kubelet) {
+                    node.network_problem = network_plugin::problem(scope).await;
+                }
                 details.serving_request = serving_request(scope).await;
                 observed.certificates.serving_request = details.serving_request.is_some();
             }

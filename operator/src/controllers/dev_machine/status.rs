@@ -156,7 +156,9 @@ fn waiting(wait: &Wait, bootstrap: Option<&BootstrapStatus>) -> ReadySummary {
     } else if wait.unknown {
         ReadySummary::Unknown(wait.reason, message)
     } else if Outage::is_reason(wait.reason)
-        || is_bootstrapped && [Reason::NodeNotReady, Reason::NodeUnderPressure].contains(&wait.reason)
+        || is_bootstrapped
+            && [Reason::NodeNotReady, Reason::NodeUnderPressure, Reason::NetworkPluginNotReady]
+                .contains(&wait.reason)
     {
         ReadySummary::Degraded(wait.reason, message)
     } else {

@@ -90,6 +90,7 @@ fn execute(effect: Effect, observed: &mut MachineObservation) {
                 message: String::new(),
                 settings_applied: false,
                 pressure: None,
+                network_problem: None,
                 cordoned: false,
                 cordoned_for_resize: false,
             }));

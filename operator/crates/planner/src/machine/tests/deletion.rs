@@ -33,6 +33,7 @@ fn running_machine() -> MachineDeletion {
             message: String::new(),
             settings_applied: true,
             pressure: None,
+            network_problem: None,
             cordoned: false,
             cordoned_for_resize: false,
         })),
