@@ -605,6 +605,20 @@ pub struct NetworkStatus {
     /// The DNS domain in which every name resolves to `ingressAddress`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ingress_domain: Option<String>,
+    /// The addresses and names of the API servers of the clusters that this one was cloned from. Inside this cluster,
+    /// they lead to its own API server, unless a peer has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_endpoints: Vec<FormerEndpoint>,
+}
+
+/// An address or name that the API server had before the cluster was cloned.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FormerEndpoint {
+    /// The IP address or DNS name.
+    pub host: String,
+    /// The peer that has this address or name, and that connections therefore lead to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer: Option<String>,
 }
 
 #[cfg(test)]

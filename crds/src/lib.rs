@@ -69,7 +69,7 @@ pub use common::{
 pub use containerd::{Containerd, HttpProxy, RegistryMirror, TrustedCa};
 pub use dev_cluster::{
     Cni, CniType, ControlPlane, ControlPlaneStatus, DeletionPolicy, DevCluster, DevClusterSpec,
-    DevClusterStatus, FinalSnapshot, Network, NetworkStatus, Ssh, UpgradeGoal, UpgradePolicy,
+    DevClusterStatus, FinalSnapshot, FormerEndpoint, Network, NetworkStatus, Ssh, UpgradeGoal, UpgradePolicy,
 };
 pub use dev_machine::{
     BootstrapPhase, BootstrapStatus, DesiredPowerState, DevMachine, DevMachineSpec, DevMachineStatus,

@@ -27,6 +27,8 @@ use node_cidrs::NodeCidrRegistry;
 use seedbed_crds::{ClusterSettings, DeletionPolicy, DevCluster};
 use seedbed_pki::{CertificateAuthority, ClusterPki};
 use seedbed_planner::allocation::Allocations;
+use seedbed_planner::former_endpoints;
+use seedbed_planner::snapshot::Contents;
 
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
@@ -147,10 +149,32 @@ impl ClusterState {
         cluster: &DevCluster,
         settings: &ClusterSettings,
     ) -> Result<(), ReconcileError> {
+        self.change_allocations(cluster, |all| all.settings = Some(Box::new(settings.clone()))).await
+    }
+
+    /// Stores what the disks of the snapshot bring into the cluster, unless it is stored.
+    pub async fn record_restore(
+        &self,
+        cluster: &DevCluster,
+        snapshot: &Contents,
+    ) -> Result<(), ReconcileError> {
+        self.change_allocations(cluster, |all| {
+            all.settings = snapshot.settings.clone().or(all.settings.take());
+            all.former_endpoints = former_endpoints::inherit(snapshot, &cluster.spec, all.node_cidr);
+        })
+        .await
+    }
+
+    async fn change_allocations(
+        &self,
+        cluster: &DevCluster,
+        change: impl FnOnce(&mut Allocations),
+    ) -> Result<(), ReconcileError> {
         let lost =
             || ReconcileError::Conflict { object: format!("allocations of {}", metadata::describe(cluster)) };
         let stored = self.allocations(cluster).await?.ok_or_else(lost)?;
-        let new = Allocations { settings: Some(Box::new(settings.clone())), ..stored.allocations.clone() };
+        let mut new = stored.allocations.clone();
+        change(&mut new);
         if new == stored.allocations { Ok(()) } else { self.write_allocations(cluster, &stored, &new).await }
     }
 

@@ -8,6 +8,7 @@ use seedbed_kubeadm::cloudinit::{CloudInit, cidata};
 use seedbed_kubeadm::cni::CniError;
 use seedbed_kubeadm::config::{self, ConfigError, InitInput, JoinInput, NodeInput};
 use seedbed_kubeadm::containerd::ContainerdError;
+use seedbed_kubeadm::former_endpoints::FormerEndpoints;
 use seedbed_kubeadm::job::{self, JobFiles, Machine};
 use seedbed_kubeadm::resume::{self, Location, Resume, Role};
 use seedbed_pki::ClusterPki;
@@ -39,6 +40,7 @@ pub struct MachineConfig<'a> {
     /// Addresses and UUID of the machine.
     pub allocation: &'a MachineAllocation,
     pub node_cidr: Ipv4Net,
+    pub former_endpoints: FormerEndpoints,
 }
 
 /// Why the documents of a machine cannot be rendered.
@@ -119,6 +121,7 @@ impl MachineConfig<'_> {
                 etcd_address: ipam::address(&self.node_cidr, source.etcd_address_index).unwrap_or(api_server),
                 control_planes: source.control_plane_count,
                 mounts: self.mounts.to_vec(),
+                former_endpoints: self.former_endpoints.clone(),
                 old: Location {
                     node_cidr: source.node_cidr.clone(),
                     endpoint: source.endpoint.clone(),
@@ -228,6 +231,7 @@ impl MachineConfig<'_> {
             hostname: self.name.to_owned(),
             address: self.allocation.ip.into(),
             virtual_ip: None,
+            former_endpoints: self.former_endpoints.clone(),
             mounts: self.mounts.to_vec(),
             files: self.files().map(|f| file(f, contents)).collect::<Result<_, _>>()?,
             network,

@@ -21,6 +21,7 @@ pub fn of_cluster(cluster: &DevCluster) -> impl Debug + use<> {
         (cluster.uid(), cluster.metadata.generation),
         cluster.metadata.deletion_timestamp.clone(),
         status.and_then(|s| s.host.clone()),
+        status.and_then(|s| s.network.as_ref()).map(|n| (n.node_cidr.clone(), n.former_endpoints.clone())),
         status.is_some_and(|s| s.initialized),
         status.and_then(|s| s.timing_profile),
         status.and_then(|s| s.applied_settings.as_deref()).map(seedbed_planner::settings::id),

@@ -15,6 +15,7 @@
 //! | [`job`] | scripts that turn a guest into a node, and their files, such as the configuration of keepalived |
 //! | [`node_settings`] | the script that gives a running node other SSH keys and settings of containerd |
 //! | [`node_images`] | the script that gives a running node the images that users have loaded |
+//! | [`former_endpoints`] | the unit that makes the API addresses of a clone's ancestors lead to its own API server |
 //! | [`pod_shutdown`] | the unit that stops the pods when a node shuts down |
 //! | [`diagnosis`] | the script that finds out why a node does not come up |
 //! | [`certificates`] | the script that renews certificates which have expired |
@@ -30,6 +31,7 @@ pub mod containerd;
 pub mod diagnosis;
 mod drop_in;
 pub mod etcd_recovery;
+pub mod former_endpoints;
 pub mod job;
 mod mounts;
 pub mod node_images;

@@ -40,6 +40,9 @@ pub struct Allocations {
     /// The address indices of a clone that machines of its snapshot have yet to take, each with the pool in the snapshot.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub inherited: BTreeMap<u32, Option<String>>,
+    /// The addresses and names that the API server had in the clusters from which the disks come.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_endpoints: BTreeSet<String>,
     /// The settings that the control plane runs with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<Box<seedbed_crds::ClusterSettings>>,
@@ -210,6 +213,7 @@ mod tests {
             initialized: false,
             recovery: None,
             inherited: BTreeMap::new(),
+            former_endpoints: BTreeSet::new(),
             settings: None,
         }
     }

@@ -18,6 +18,7 @@ pub mod etcd;
 pub mod etcd_recovery;
 pub mod expiry;
 pub mod format;
+pub mod former_endpoints;
 pub mod health_check;
 pub mod hibernation;
 pub mod ipam;

@@ -11,6 +11,10 @@ use crate::ipam;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
     pub uid: String,
+    /// The node CIDR of the peer, once it has one.
+    pub nodes: Option<Ipv4Net>,
+    /// Its `spec.controlPlaneEndpoint`.
+    pub endpoint: Option<String>,
     /// The pod CIDR of the peer, unless the cluster reaches something else at these addresses.
     pub pods: Option<Ipv4Net>,
     /// Whether the address of a pod tells its node.
@@ -44,6 +48,8 @@ pub fn decide(
         };
         Link {
             uid: peer.metadata.uid.clone().unwrap_or_default(),
+            nodes: peer.status.as_ref().and_then(|status| status.network.as_ref()?.node_cidr.parse().ok()),
+            endpoint: peer.spec.control_plane_endpoint.clone(),
             pods: peer.spec.network.pod_cidr.parse().ok().filter(is_free),
             has_static_routes: peer.spec.cni.type_ == CniType::Bridge,
         }

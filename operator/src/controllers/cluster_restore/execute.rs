@@ -48,9 +48,7 @@ pub async fn execute(
         }
         Effect::CreateMachines(indices) => {
             let source = scope.source.as_ref().ok_or_else(changed)?;
-            if let Some(settings) = &source.contents.settings {
-                ctx.cluster_state.record_settings(cluster()?, settings).await?;
-            }
+            ctx.cluster_state.record_restore(cluster()?, &source.contents).await?;
             for member in
                 source.contents.machines.iter().filter(|member| indices.contains(&member.address_index))
             {

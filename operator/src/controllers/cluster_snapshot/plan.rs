@@ -127,6 +127,7 @@ pub async fn load(
         pools: pools(&cluster, &members, ctx),
         version: version.to_owned(),
         node_cidr: allocations.node_cidr,
+        former_endpoints: allocations.former_endpoints,
         machines: members,
         rescued: damaged
             .iter()

@@ -1,12 +1,12 @@
-//! The DNS records of a cluster's network: its host aliases, and its peers.
+//! The DNS records of a cluster's network: its host aliases, the former names of its API server, and its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use seedbed_crds::DevClusterSpec;
 use seedbed_hypervisor::DnsRecord;
-use seedbed_planner::ipam;
 use seedbed_planner::peers::Link;
+use seedbed_planner::{former_endpoints, ipam};
 
 use super::scope::ClusterScope;
 
@@ -15,11 +15,20 @@ const HOST_NAME: &str = "host.seedbed.internal";
 /// Returns the records; none before the cluster has a host and a node CIDR.
 pub fn desired(scope: &ClusterScope) -> Option<BTreeSet<DnsRecord>> {
     let parse = |text: &Option<String>| text.as_ref()?.parse::<Ipv4Addr>().ok();
-    let gateway = ipam::gateway(&scope.allocations()?.node_cidr)?;
+    let allocations = scope.allocations()?;
+    let gateway = ipam::gateway(&allocations.node_cidr)?;
     let host = parse(&scope.host.as_ref()?.0.spec.host_address).unwrap_or(gateway);
     let mut hosts = BTreeMap::from([(host, BTreeSet::from([HOST_NAME.to_owned()]))]);
     for alias in &scope.cluster.spec.host_aliases {
         hosts.entry(parse(&alias.ip).unwrap_or(host)).or_default().extend(alias.hostnames.iter().cloned());
+    }
+    let former = former_endpoints::usable(&scope.cluster.spec, allocations);
+    for name in former.filter(|host| former_endpoints::address(host).is_none()) {
+        let peer =
+            scope.peers.iter().flat_map(|(_, link)| link).find(|link| link.endpoint.as_ref() == Some(name));
+        if let Some(nodes) = peer.map_or(Some(allocations.node_cidr), |link| link.nodes) {
+            hosts.entry(ipam::api_server_address(&nodes)).or_default().insert(name.clone());
+        }
     }
     let hosts = hosts.into_iter().map(|(address, names)| DnsRecord::Host { address, names });
     Some(hosts.chain(scope.peers.iter().flat_map(|(_, link)| link).map(peer_record)).collect())

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use seedbed_crds::{DesiredPowerState, DevCluster, DevMachine};
 use seedbed_hypervisor::{Hypervisor, NetworkInfo, PowerState};
 use seedbed_planner::allocation::{self, Allocations};
+use seedbed_planner::former_endpoints;
 use seedbed_planner::names;
 
 use super::scope::ClusterScope;
@@ -121,6 +122,7 @@ fn with_reserved_addresses(
         (None, Some(node_cidr)) => Allocations {
             recovery: None,
             inherited: BTreeMap::new(),
+            former_endpoints: former_endpoints::reported(cluster).map(|found| found.host.clone()).collect(),
             node_cidr,
             bridge: names::bridge(&uid),
             machines: BTreeMap::new(),

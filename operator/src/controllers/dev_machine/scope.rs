@@ -11,9 +11,10 @@ use seedbed_crds::{
 use seedbed_guest_agent::Guest;
 use seedbed_hypervisor::{Hypervisor, Owner};
 use seedbed_kubeadm::config;
+use seedbed_kubeadm::former_endpoints::FormerEndpoints;
 use seedbed_planner::allocation::{Allocations, MachineAllocation};
 use seedbed_planner::hibernation::{self, Rest};
-use seedbed_planner::names;
+use seedbed_planner::{former_endpoints, names};
 
 use crate::capabilities;
 use crate::child::{ChildCluster, NodeSettings};
@@ -92,6 +93,19 @@ impl MachineScope {
     /// Returns the cluster's allocations without their stored object.
     pub fn allocations(&self) -> Option<&Allocations> {
         self.stored.as_ref().map(|stored| &stored.allocations)
+    }
+
+    /// Returns what the node has to do about the endpoints of its cluster's ancestors.
+    pub fn former_endpoints(&self) -> FormerEndpoints {
+        let Some(allocations) = self.allocations() else { return FormerEndpoints::default() };
+        let of_peers = former_endpoints::of_peers(&self.cluster);
+        let usable = former_endpoints::usable(&self.cluster.spec, allocations)
+            .filter_map(|host| former_endpoints::address(host));
+        FormerEndpoints {
+            all: allocations.former_endpoints.iter().cloned().collect(),
+            own: usable.filter(|address| !of_peers.contains(address)).collect(),
+            of_peers,
+        }
     }
 
     /// Returns the names of its volumes: root and cloud-init.

@@ -13,7 +13,7 @@ use seedbed_kubeadm::{node_images, node_settings};
 use seedbed_planner::decision::RequeueHint;
 use seedbed_planner::machine::Outage;
 use seedbed_planner::machine::settings::{Decision, Effect, Settings, decide};
-use seedbed_planner::machine_template::{Template, annotation, has_settings, settings_hash};
+use seedbed_planner::machine_template::{Template, annotation, desired_settings_hash, has_settings};
 use seedbed_planner::node_images::NodeImages;
 use seedbed_planner::{Observed, names};
 use serde_json::json;
@@ -48,7 +48,7 @@ enum Subject {
 impl Subject {
     fn hash(self, scope: &MachineScope) -> String {
         match self {
-            Self::Settings => settings_hash(&scope.cluster.spec),
+            Self::Settings => desired_settings_hash(&scope.cluster),
             Self::Images => images(scope).hash(),
         }
     }
@@ -212,5 +212,6 @@ fn settings_job(scope: &MachineScope, token: &str) -> Result<JobFiles, Reconcile
     let keys = spec.ssh.clone().unwrap_or_default().authorized_keys;
     let paths: Vec<_> = scope.files().map(|file| file.path.as_str()).collect();
     node_settings::render(token, &keys, &scope.machine.spec.machine.mounts, &containerd, &paths)
+        .map(|job| scope.former_endpoints().add_update(job))
         .map_err(|error| ReconcileError::step(StepKind::Render, error))
 }

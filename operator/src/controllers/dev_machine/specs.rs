@@ -35,6 +35,7 @@ pub fn config(scope: &MachineScope) -> Result<MachineConfig<'_>, ReconcileError>
         mounts: &scope.machine.spec.machine.mounts,
         allocation,
         node_cidr,
+        former_endpoints: scope.former_endpoints(),
     })
 }
 

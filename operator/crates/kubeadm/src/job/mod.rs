@@ -29,7 +29,9 @@ use crate::{
     cni,
     config::{CRI_SOCKET, KUBEADM_CONFIG, RenderedInit, RenderedJoin, SECRETS_DIR},
     containerd::{self, ContainerdError},
-    drop_in, mounts, pod_shutdown, shell, virtual_ip,
+    drop_in,
+    former_endpoints::FormerEndpoints,
+    mounts, pod_shutdown, shell, virtual_ip,
 };
 
 /// The directories in which `kubeadm reset` deletes files. The script copies the job's files there after the reset.
@@ -58,6 +60,7 @@ pub struct Machine {
     pub address: IpAddr,
     /// The address of the API server, which keepalived gives to one of the control plane nodes. `None` for workers.
     pub virtual_ip: Option<Ipv4Addr>,
+    pub former_endpoints: FormerEndpoints,
     pub files: Vec<GuestFile>,
     pub mounts: Vec<Mount>,
     /// The files of the pod network, including [`crate::cni::UNIT_FILE`]. Empty if the user installs a pod network.
@@ -78,6 +81,7 @@ impl fmt::Debug for Machine {
             .field("hostname", &self.hostname)
             .field("address", &self.address)
             .field("virtual_ip", &self.virtual_ip)
+            .field("former_endpoints", &self.former_endpoints)
             .field("files", &self.files)
             .field("mounts", &self.mounts)
             .field("network", &self.network)
@@ -161,12 +165,15 @@ fn job(
     files.extend(machine.virtual_ip.into_iter().flat_map(|ip| virtual_ip::files(ip, machine.timing)));
     let (mount_files, mount_call) = mounts::render(&machine.mounts);
     files.extend(mount_files);
+    let (former_files, former_calls) = machine.former_endpoints.render();
     let calls: Vec<_> = services::commands(&files)
         .into_iter()
         .chain(mount_call)
+        .chain(former_calls)
         .chain([pod_shutdown::activation()])
         .collect();
     files.extend(pod_shutdown::files());
+    files.extend(former_files);
     let has_pod_network = machine.network.iter().any(|file| file.path == cni::UNIT_FILE);
     let script = [
         variables_of_role,

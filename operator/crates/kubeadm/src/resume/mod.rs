@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use seedbed_crds::Mount;
 
 use crate::certificates::Renewal;
+use crate::former_endpoints::FormerEndpoints;
 use crate::job::JobFiles;
 use crate::{mounts, shell};
 
@@ -48,13 +49,14 @@ pub struct Resume {
     pub etcd_address: Ipv4Addr,
     pub control_planes: u32,
     pub mounts: Vec<Mount>,
+    pub former_endpoints: FormerEndpoints,
     /// What the disks name.
     pub old: Location,
     pub new: Location,
 }
 
 pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
-    let certificates = renewal.functions();
+    let (certificates, former) = (renewal.functions(), input.former_endpoints.function());
     let role = match input.role {
         Role::First => "first",
         Role::ControlPlane => "control-plane",
@@ -82,6 +84,8 @@ pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
     let parts = [
         FIRST_LINE,
         &variables,
+        &shell::array("former_endpoints", &input.former_endpoints.all),
+        &former.script,
         include_str!("../functions.sh"),
         READDRESS,
         &certificates.script,
@@ -89,5 +93,5 @@ pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
         include_str!("etcd.sh"),
         include_str!("resume.sh"),
     ];
-    JobFiles { script: parts.concat(), files: certificates.files }
+    JobFiles { script: parts.concat(), files: [certificates.files, former.files].concat() }
 }

@@ -66,9 +66,21 @@ has_new_configuration() {
     get --raw /api/v1/namespaces/kube-system/configmaps/kubeadm-config | grep -F "controlPlaneEndpoint: $endpoint:"
 }
 
+# readdress_config_map NAMESPACE NAME [TEXT]: changes the ConfigMap if it exists and contains the text.
 readdress_config_map() {
   "${admin[@]}" --namespace "$1" get configmap "$2" --ignore-not-found --output json | readdress >"$work/object.json" || return
-  [ ! -s "$work/object.json" ] || "${admin[@]}" replace --validate=false --filename "$work/object.json"
+  ! grep -qF -- "${3:-}" "$work/object.json" || "${admin[@]}" replace --validate=false --filename "$work/object.json"
+}
+
+# kubeadm takes the names for the certificate from this ConfigMap when a control plane node joins, and when the settings change.
+record_former_endpoints() {
+  local stored=$work/stored.yaml names
+  "${admin[@]}" --namespace kube-system get configmap kubeadm-config --output 'jsonpath={.data.ClusterConfiguration}' >"$stored" || return
+  edit() { kubectl patch --local --filename "$stored" --type merge --patch "$1" --output "$2"; }
+  names=$(edit '{}' 'jsonpath={range .apiServer.certSANs[*]}{@}{"\n"}{end}') || return
+  names=$(printf '%s\n' "$names" "${former_endpoints[@]}" | sort -u | sed -n 's/..*/"&"/p' | paste --serial --delimiters=,)
+  edit "{\"apiServer\": {\"certSANs\": [$names]}}" yaml | sed 's/^/  /; 1i data:\n ClusterConfiguration: |' >"$work/patch.yaml" || return
+  "${admin[@]}" --namespace kube-system patch configmap kubeadm-config --type merge --patch-file "$work/patch.yaml"
 }
 
 rename_hosts() {
@@ -125,6 +137,7 @@ fi
 phase network
 systemctl stop keepalived.service
 wait_for "the machine did not get the name $node and the address $address" has_identity
+keep_former_addresses
 [ ! -e /etc/seedbed/pod-routes ] || systemctl restart seedbed-pod-network.service
 phase api-server
 [ "$role" = first ] || wait_for 'the first control plane node did not start' has_new_configuration
@@ -144,7 +157,9 @@ if [ "$role" = first ]; then
   if ! $moves || readdress_config_map kube-public cluster-info; then published=true; else published=false; fi
   if $moves; then
     wait_for 'kube-proxy did not get the new address' readdress_config_map kube-system kube-proxy
+    wait_for 'Cilium did not get the new address' readdress_config_map kube-system cilium-config '"seedbed-api-server"'
     wait_for 'kubeadm-config did not get the new address' readdress_config_map kube-system kubeadm-config
+    wait_for 'kubeadm-config did not get the former addresses' record_former_endpoints
     # It may have started with the old address. A new kubelet updates its files at once.
     rest_kubelet
     for task in $(running_containers kube-proxy); do ctr --namespace k8s.io tasks kill --signal SIGKILL "$task" || true; done

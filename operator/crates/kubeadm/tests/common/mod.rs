@@ -56,6 +56,7 @@ pub fn init(timing: TimingProfile) -> InitInput {
 /// Returns a machine without optional settings.
 pub fn machine(hostname: &str, last: u8) -> Machine {
     Machine {
+        former_endpoints: seedbed_kubeadm::former_endpoints::FormerEndpoints::default(),
         hostname: hostname.into(),
         address: [192, 168, 100, last].into(),
         virtual_ip: None,

@@ -171,7 +171,7 @@ pub fn content<'a>(file: &'a NodeFile, contents: &'a FileContents) -> Option<&'a
 }
 
 /// Returns the hash of the settings that running machines can get.
-pub fn settings_hash(cluster: &DevClusterSpec) -> String {
+fn settings_hash(cluster: &DevClusterSpec) -> String {
     let Containerd { registry_mirrors, trusted_cas, proxy } = cluster.containerd.clone().unwrap_or_default();
     let Ssh { authorized_keys } = cluster.ssh.clone().unwrap_or_default();
     let mirrors =
@@ -184,9 +184,15 @@ pub fn settings_hash(cluster: &DevClusterSpec) -> String {
     ]))
 }
 
-/// Returns true if the machine has the cluster's SSH keys and settings of containerd, as far as that is known.
+/// Returns the hash of what running machines should have now: these settings, and the former addresses that belong to peers.
+pub fn desired_settings_hash(cluster: &DevCluster) -> String {
+    let (of_spec, of_peers) = (settings_hash(&cluster.spec), crate::former_endpoints::of_peers(cluster));
+    if of_peers.is_empty() { of_spec } else { digest(&json!([of_spec, of_peers])) }
+}
+
+/// Returns true if the machine has the desired settings, as far as that is known.
 pub fn has_settings(machine: &DevMachine, cluster: &DevCluster) -> bool {
-    let desired = settings_hash(&cluster.spec);
+    let desired = desired_settings_hash(cluster);
     match machine.status.as_ref().and_then(|status| status.settings.as_ref()) {
         Some(update) => update.hash == desired && update.token.is_none(),
         None => annotation(machine, SETTINGS_ANNOTATION).is_none_or(|initial| initial == desired),

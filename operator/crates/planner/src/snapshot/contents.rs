@@ -1,6 +1,6 @@
 //! What a snapshot contains besides disks and keys, and whether a cluster can use it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ipnet::Ipv4Net;
 use seedbed_crds::{
@@ -32,6 +32,9 @@ pub struct Contents {
     pub settings: Option<Box<seedbed_crds::ClusterSettings>>,
     #[serde(rename = "nodeCIDR")]
     pub node_cidr: Ipv4Net,
+    /// The addresses and names of the API servers of the cluster's ancestors.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_endpoints: BTreeSet<String>,
     /// The machines that were nodes. The first is the control plane from whose data etcd is rebuilt.
     pub machines: Vec<Member>,
     /// The disks that were left of machines which had lost another one. Only the snapshot before a restore has such.

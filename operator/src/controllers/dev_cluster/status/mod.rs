@@ -21,7 +21,7 @@ use seedbed_planner::decision::Wait;
 use seedbed_planner::health_check::HealthCheckResult;
 use seedbed_planner::machine::Outage;
 use seedbed_planner::placement::Placement;
-use seedbed_planner::{hibernation, ipam, names};
+use seedbed_planner::{former_endpoints, hibernation, ipam, names};
 use workloads::{dns, network_policy, workloads};
 
 use super::addons::{self, ObservedAddons};
@@ -137,6 +137,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
             .as_ref()
             .map(|stored| NetworkStatus {
                 name: scope.network(),
+                former_endpoints: former_endpoints::resolve(&cluster.spec, &stored.allocations, &scope.peers),
                 node_cidr: stored.allocations.node_cidr.to_string(),
                 dns_domain: names::dns_zone(&metadata::namespace(cluster), &name),
                 ingress_address: ipam::ingress_address(&stored.allocations.node_cidr)
