@@ -567,7 +567,8 @@ spec:
                             name:
                               description: |-
                                 The name of the Helm release. If neither `chart` nor `manifest` is set, the name selects a built-in add-on:
-                                `cert-manager` issues certificates, and `longhorn` provides replicated volumes; both need internet access.
+                                `cert-manager` issues certificates, and `acme` runs an ACME server for it. `longhorn` provides replicated
+                                volumes, and needs internet access.
                                 `kube-network-policies` enforces NetworkPolicies with `cni.type: Bridge`. `local-path-provisioner` provides
                                 volumes on the nodes' disks. `metallb` implements Services of type `LoadBalancer`. `metrics-server` provides
                                 metrics for `kubectl top` and autoscalers. `traefik` serves Ingresses and Gateway routes, and needs a load
@@ -612,12 +613,13 @@ spec:
                           type: object
                           x-kubernetes-validations:
                           - message: >-
-                              name must be cert-manager, kube-network-policies, local-path-provisioner,
-                              longhorn, metallb, metrics-server or traefik; for another add-on, set chart or manifest
+                              name must be acme, cert-manager, kube-network-policies, local-path-provisioner,
+                              longhorn, metallb, metrics-server or traefik; for another add-on, set chart or
+                              manifest
                             rule: >-
-                              self.name == 'longhorn' || has(self.chart) || has(self.manifest) || self.name
-                              in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb',
-                              'metrics-server', 'traefik']
+                              self.name == 'acme' || self.name == 'longhorn' || has(self.chart) ||
+                              has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies',
+                              'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']
                           - message: "version requires chart: the built-in add-ons have a fixed version"
                             rule: "!has(self.version) || has(self.chart)"
                           - message: "version requires a chart with an oci:// URL: any other URL already refers to one version of a chart"

@@ -99,7 +99,8 @@ spec:
                     name:
                       description: |-
                         The name of the Helm release. If neither `chart` nor `manifest` is set, the name selects a built-in add-on:
-                        `cert-manager` issues certificates, and `longhorn` provides replicated volumes; both need internet access.
+                        `cert-manager` issues certificates, and `acme` runs an ACME server for it. `longhorn` provides replicated
+                        volumes, and needs internet access.
                         `kube-network-policies` enforces NetworkPolicies with `cni.type: Bridge`. `local-path-provisioner` provides
                         volumes on the nodes' disks. `metallb` implements Services of type `LoadBalancer`. `metrics-server` provides
                         metrics for `kubectl top` and autoscalers. `traefik` serves Ingresses and Gateway routes, and needs a load
@@ -144,12 +145,13 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - message: >-
-                      name must be cert-manager, kube-network-policies, local-path-provisioner,
-                      longhorn, metallb, metrics-server or traefik; for another add-on, set chart or manifest
+                      name must be acme, cert-manager, kube-network-policies, local-path-provisioner,
+                      longhorn, metallb, metrics-server or traefik; for another add-on, set chart or
+                      manifest
                     rule: >-
-                      self.name == 'longhorn' || has(self.chart) || has(self.manifest) || self.name
-                      in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb',
-                      'metrics-server', 'traefik']
+                      self.name == 'acme' || self.name == 'longhorn' || has(self.chart) ||
+                      has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies',
+                      'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']
                   - message: "version requires chart: the built-in add-ons have a fixed version"
                     rule: "!has(self.version) || has(self.chart)"
                   - message: "version requires a chart with an oci:// URL: any other URL already refers to one version of a chart"
@@ -1583,6 +1585,24 @@ spec:
                   dnsDomain:
                     description: The DNS domain of the machines. Their names resolve in the cluster's network.
                     type: string
+                  formerEndpoints:
+                    description: |-
+                      The addresses and names of the API servers of the clusters that this one was cloned from. Inside this cluster,
+                      they lead to its own API server, unless a peer has them.
+                    items:
+                      description: An address or name that the API server had before the cluster was cloned.
+                      properties:
+                        host:
+                          description: The IP address or DNS name.
+                          type: string
+                        peer:
+                          description: The peer that has this address or name, and that connections therefore lead to.
+                          nullable: true
+                          type: string
+                      required:
+                      - host
+                      type: object
+                    type: array
                   ingressAddress:
                     description: |-
                       The address of the cluster's ingress controller. The add-on `traefik` uses it. For another controller, set it in
