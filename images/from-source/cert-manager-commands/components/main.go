@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/cert-manager/cert-manager/pkg/logs"
+	"github.com/cert-manager/cert-manager/pkg/util"
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/runtime"
 	logsapi "k8s.io/component-base/logs/api/v1"
@@ -46,7 +47,8 @@ func newManager(lease string, scheme *runtime.Scheme, metricsAddress *string) (c
 	if err != nil {
 		return nil, err
 	}
-	return ctrl.NewManager(config, ctrl.Options{
+	// The name of the field manager comes from the user agent.
+	return ctrl.NewManager(util.RestConfigWithUserAgent(config, filepath.Base(os.Args[0])), ctrl.Options{
 		Scheme:                        scheme,
 		LeaderElection:                true,
 		LeaderElectionID:              lease,
