@@ -72,6 +72,12 @@ readdress_config_map() {
   ! grep -qF -- "${3:-}" "$work/object.json" || "${admin[@]}" replace --validate=false --filename "$work/object.json"
 }
 
+# A kubelet gives its pods the host address that it finds in its Node, even before it has updated that. Pods with the host's network keep
+# it, and Cilium ignores pods whose host address is not that of its node.
+readdress_nodes() {
+  "${admin[@]}" get nodes --output json | readdress | "${admin[@]}" replace --subresource status --validate=false --filename -
+}
+
 # kubeadm takes the names for the certificate from this ConfigMap when a control plane node joins, and when the settings change.
 record_former_endpoints() {
   local stored=$work/stored.yaml names
@@ -156,6 +162,7 @@ if [ "$role" = first ]; then
   if move_objects; then moved=true; else moved=false; fi
   if ! $moves || readdress_config_map kube-public cluster-info; then published=true; else published=false; fi
   if $moves; then
+    wait_for 'the Nodes did not get their new addresses' readdress_nodes
     wait_for 'kube-proxy did not get the new address' readdress_config_map kube-system kube-proxy
     wait_for 'Cilium did not get the new address' readdress_config_map kube-system cilium-config '"seedbed-api-server"'
     wait_for 'kubeadm-config did not get the new address' readdress_config_map kube-system kubeadm-config
