@@ -16,7 +16,11 @@ use crate::snapshot::Contents;
 /// Returns the former endpoints of a cluster that starts with the disks of the snapshot.
 pub fn inherit(snapshot: &Contents, cluster: &DevClusterSpec, node_cidr: Ipv4Net) -> BTreeSet<String> {
     let moved = &own(&snapshot.cluster, snapshot.node_cidr) - &own(cluster, node_cidr);
-    &snapshot.former_endpoints | &moved
+    // No schema has checked an imported snapshot, and these become DNS records on the host.
+    let is_valid = |host: &&String| {
+        (1..=253).contains(&host.len()) && host.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c))
+    };
+    snapshot.former_endpoints.union(&moved).filter(is_valid).cloned().collect()
 }
 
 /// An address outside of the node CIDR is left out: it belongs to another computer, whose other ports the clone may need.
@@ -92,7 +96,7 @@ mod tests {
     fn clone_inherits_the_endpoints_of_all_ancestors() {
         let of = |snapshot| Vec::from_iter(inherit(&snapshot, &spec(None), range(9)));
         assert_eq!(of(snapshot(1, Some("api.test"), &["10.64.0.2"])), ["10.64.0.2", "10.64.1.2", "api.test"]);
-        assert_eq!(of(snapshot(1, Some("192.0.2.1"), &[])), ["10.64.1.2"]);
+        assert_eq!(of(snapshot(1, Some("192.0.2.1"), &["two\nlines", ""])), ["10.64.1.2"]);
         assert!(of(snapshot(9, None, &[])).is_empty(), "a restore moves nothing");
     }
 
