@@ -209,6 +209,18 @@ fn restore_lets_a_guest_finish_its_shutdown() {
 }
 
 #[test]
+fn broken_network_plugin_is_named_whatever_the_kubelet_says() {
+    for (ready, reason) in [(true, Reason::NetworkPluginNotReady), (false, Reason::NodeNotReady)] {
+        let mut observed = new_machine(MachineRole::Worker);
+        run(&mut observed);
+        let Observed::Known(Some(node)) = &mut observed.node.found else { panic!("it has no node") };
+        (node.ready, node.network_problem) = (ready, Some("the agent fails".to_owned()));
+        let Decision::Wait(wait) = decide(&observed) else { panic!("it does not wait") };
+        assert!(wait.reason == reason && wait.message.starts_with("the agent fails"), "{wait:?}");
+    }
+}
+
+#[test]
 fn foreign_domain_is_left_alone() {
     let foreign_owner = Some("no owner in its metadata".into());
     let foreign_domain = Domain { foreign_owner, ..domain(Power::Off) };
