@@ -27,7 +27,6 @@ use node_cidrs::NodeCidrRegistry;
 use seedbed_crds::{ClusterSettings, DeletionPolicy, DevCluster};
 use seedbed_pki::{CertificateAuthority, ClusterPki};
 use seedbed_planner::allocation::Allocations;
-use seedbed_planner::former_endpoints;
 use seedbed_planner::snapshot::Contents;
 
 use crate::error::{ReconcileError, StepKind};
@@ -160,7 +159,7 @@ impl ClusterState {
     ) -> Result<(), ReconcileError> {
         self.change_allocations(cluster, |all| {
             all.settings = snapshot.settings.clone().or(all.settings.take());
-            all.former_endpoints = former_endpoints::inherit(snapshot, &cluster.spec, all.node_cidr);
+            all.former_endpoints = snapshot.former_endpoints_of(&cluster.spec, all.node_cidr);
         })
         .await
     }

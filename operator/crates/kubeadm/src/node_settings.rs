@@ -4,6 +4,7 @@ use seedbed_crds::{Containerd, Mount};
 use seedbed_guest_agent::GuestFile;
 
 use crate::containerd::{self, ContainerdError, PROXY_DROP_IN, REGISTRY_HOSTS_DIR, TRUSTED_CAS_DIR};
+use crate::former_endpoints::FormerEndpoints;
 use crate::job::JobFiles;
 
 /// The first line of the job's script.
@@ -37,6 +38,16 @@ pub fn render(
         "{FIRST_LINE}input='{input}' root='' hosts='{REGISTRY_HOSTS_DIR}' authorities='{TRUSTED_CAS_DIR}' proxy='{PROXY_DROP_IN}' is_home_mounted={is_home_mounted}\n{SCRIPT}"
     );
     Ok(JobFiles { files, script })
+}
+
+/// Extends the job, so that the node of a clone also follows a change of its peers.
+pub fn with_former_endpoints(job: JobFiles, former: &FormerEndpoints) -> JobFiles {
+    let (files, function) = former.function();
+    // The job that has started the clone has blocked the whole range of its source.
+    let unblock =
+        former.of_peers.iter().map(|address| format!("ip route flush type unreachable match {address}\n"));
+    let parts = [job.script, function, "keep_former_addresses\n".to_owned()];
+    JobFiles { files: [job.files, files].concat(), script: parts.into_iter().chain(unblock).collect() }
 }
 
 fn lines<'a>(items: impl Iterator<Item = &'a str>) -> String {

@@ -11,20 +11,26 @@ use seedbed_crds::{DevCluster, DevClusterSpec, FormerEndpoint};
 use crate::allocation::Allocations;
 use crate::ipam;
 use crate::peers::{Link, Peers};
-use crate::snapshot::Contents;
 
-/// Returns the former endpoints of a cluster that starts with the disks of the snapshot.
-pub fn inherit(snapshot: &Contents, cluster: &DevClusterSpec, node_cidr: Ipv4Net) -> BTreeSet<String> {
-    let moved = &own(&snapshot.cluster, snapshot.node_cidr) - &own(cluster, node_cidr);
+/// A cluster with its node CIDR.
+type Location<'a> = (&'a DevClusterSpec, Ipv4Net);
+
+/// Returns the former endpoints of a cluster that starts with the disks of `source`, which had `earlier` ones.
+pub(crate) fn inherit(
+    earlier: &BTreeSet<String>,
+    source: Location<'_>,
+    cluster: Location<'_>,
+) -> BTreeSet<String> {
+    let moved = &own(source) - &own(cluster);
     // No schema has checked an imported snapshot, and these become DNS records on the host.
     let is_valid = |host: &&String| {
         (1..=253).contains(&host.len()) && host.chars().all(|c| c.is_ascii_alphanumeric() || "-.".contains(c))
     };
-    snapshot.former_endpoints.union(&moved).filter(is_valid).cloned().collect()
+    earlier.union(&moved).filter(is_valid).cloned().collect()
 }
 
 /// An address outside of the node CIDR is left out: it belongs to another computer, whose other ports the clone may need.
-fn own(cluster: &DevClusterSpec, node_cidr: Ipv4Net) -> BTreeSet<String> {
+fn own((cluster, node_cidr): Location<'_>) -> BTreeSet<String> {
     let is_own = |host: &String| address(host).is_none_or(|address| node_cidr.contains(&address));
     let chosen = cluster.control_plane_endpoint.clone().filter(is_own);
     chosen.into_iter().chain([ipam::api_server_address(&node_cidr).to_string()]).collect()
@@ -84,20 +90,15 @@ mod tests {
         Ipv4Net::new([10, 64, number, 0].into(), 24).unwrap()
     }
 
-    fn snapshot(number: u8, endpoint: Option<&str>, former: &[&str]) -> Contents {
-        from_value(json!({
-            "host": "a", "sharesKernel": true, "namespace": "a", "name": "a", "cluster": spec(endpoint), "pools": {},
-            "version": "v1.35.4", "nodeCIDR": range(number), "machines": [], "formerEndpoints": former,
-        }))
-        .unwrap()
-    }
-
     #[test]
     fn clone_inherits_the_endpoints_of_all_ancestors() {
-        let of = |snapshot| Vec::from_iter(inherit(&snapshot, &spec(None), range(9)));
-        assert_eq!(of(snapshot(1, Some("api.test"), &["10.64.0.2"])), ["10.64.0.2", "10.64.1.2", "api.test"]);
-        assert_eq!(of(snapshot(1, Some("192.0.2.1"), &["two\nlines", ""])), ["10.64.1.2"]);
-        assert!(of(snapshot(9, None, &[])).is_empty(), "a restore moves nothing");
+        let of = |number, endpoint, earlier: &[&str]| {
+            let earlier = earlier.iter().map(ToString::to_string).collect();
+            Vec::from_iter(inherit(&earlier, (&spec(endpoint), range(number)), (&spec(None), range(9))))
+        };
+        assert_eq!(of(1, Some("api.test"), &["10.64.0.2"]), ["10.64.0.2", "10.64.1.2", "api.test"]);
+        assert_eq!(of(1, Some("192.0.2.1"), &["two\nlines", ""]), ["10.64.1.2"]);
+        assert!(of(9, None, &[]).is_empty(), "a restore moves nothing");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use seedbed_crds::DevMachine;
 use seedbed_hypervisor::{HypervisorError, NetworkInfo, NetworkSpec, Owner, Reservation, WildcardDomain};
 use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::NetworkState;
-use seedbed_planner::{Observed, former_endpoints, ipam, names};
+use seedbed_planner::{Observed, ipam, names};
 
 use super::scope::ClusterScope;
 use super::{dns_records, predecessor};
@@ -168,7 +168,7 @@ pub async fn allocate(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(
         settings: scope.source().and_then(|source| source.contents.settings.clone()),
         former_endpoints: scope
             .source()
-            .map(|source| former_endpoints::inherit(&source.contents, &scope.cluster.spec, node_cidr))
+            .map(|source| source.contents.former_endpoints_of(&scope.cluster.spec, node_cidr))
             .unwrap_or_default(),
         inherited: scope
             .source()

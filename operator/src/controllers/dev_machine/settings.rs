@@ -212,6 +212,6 @@ fn settings_job(scope: &MachineScope, token: &str) -> Result<JobFiles, Reconcile
     let keys = spec.ssh.clone().unwrap_or_default().authorized_keys;
     let paths: Vec<_> = scope.files().map(|file| file.path.as_str()).collect();
     node_settings::render(token, &keys, &scope.machine.spec.machine.mounts, &containerd, &paths)
-        .map(|job| scope.former_endpoints().add_update(job))
+        .map(|job| node_settings::with_former_endpoints(job, &scope.former_endpoints()))
         .map_err(|error| ReconcileError::step(StepKind::Render, error))
 }

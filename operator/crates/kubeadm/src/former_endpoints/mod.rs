@@ -7,7 +7,6 @@ use std::net::Ipv4Addr;
 
 use seedbed_guest_agent::GuestFile;
 
-use crate::job::JobFiles;
 use crate::shell;
 
 const UNIT: &str = "seedbed-former-addresses.service";
@@ -52,19 +51,9 @@ WantedBy=multi-user.target
     }
 
     /// Returns the files, and a script that defines the function `keep_former_addresses`.
-    pub(crate) fn function(&self) -> JobFiles {
+    pub(crate) fn function(&self) -> (Vec<GuestFile>, String) {
         let (files, calls) = self.render();
         let calls: String = calls.iter().flat_map(|call| ["systemctl ", call, "; "]).collect();
-        JobFiles { files, script: format!("keep_former_addresses() {{ {calls}:; }}\n") }
-    }
-
-    /// Extends the job of a running node, so that it also follows a change of the peers.
-    pub fn add_update(&self, job: JobFiles) -> JobFiles {
-        let JobFiles { files, script } = self.function();
-        // The job that has started the clone has blocked the whole range of its source.
-        let unblock =
-            self.of_peers.iter().map(|address| format!("ip route flush type unreachable match {address}\n"));
-        let parts = [job.script, script, "keep_former_addresses\n".to_owned()];
-        JobFiles { files: [job.files, files].concat(), script: parts.into_iter().chain(unblock).collect() }
+        (files, format!("keep_former_addresses() {{ {calls}:; }}\n"))
     }
 }

@@ -56,7 +56,8 @@ pub struct Resume {
 }
 
 pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
-    let (certificates, former) = (renewal.functions(), input.former_endpoints.function());
+    let certificates = renewal.functions();
+    let (former_files, former_function) = input.former_endpoints.function();
     let role = match input.role {
         Role::First => "first",
         Role::ControlPlane => "control-plane",
@@ -85,7 +86,7 @@ pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
         FIRST_LINE,
         &variables,
         &shell::array("former_endpoints", &input.former_endpoints.all),
-        &former.script,
+        &former_function,
         include_str!("../functions.sh"),
         READDRESS,
         &certificates.script,
@@ -93,5 +94,5 @@ pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
         include_str!("etcd.sh"),
         include_str!("resume.sh"),
     ];
-    JobFiles { script: parts.concat(), files: [certificates.files, former.files].concat() }
+    JobFiles { script: parts.concat(), files: [certificates.files, former_files].concat() }
 }

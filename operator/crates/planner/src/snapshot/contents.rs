@@ -10,7 +10,7 @@ use seedbed_crds::{
 use serde::{Deserialize, Serialize};
 
 use crate::machine_template::{FileContents, Template};
-use crate::{ipam, names};
+use crate::{former_endpoints, ipam, names};
 
 /// The key of [`Contents`] in the snapshot's Secret.
 pub const CONTENTS_KEY: &str = "snapshot.json";
@@ -107,6 +107,15 @@ impl Contents {
 
     pub fn control_planes(&self) -> impl Iterator<Item = &Member> {
         self.machines.iter().filter(|member| member.spec.role == MachineRole::ControlPlane)
+    }
+
+    /// Returns the former endpoints of a cluster that starts with the snapshot's disks.
+    pub fn former_endpoints_of(&self, cluster: &DevClusterSpec, node_cidr: Ipv4Net) -> BTreeSet<String> {
+        former_endpoints::inherit(
+            &self.former_endpoints,
+            (&self.cluster, self.node_cidr),
+            (cluster, node_cidr),
+        )
     }
 
     /// Returns `spec.source` of a machine that starts with the member's disks.

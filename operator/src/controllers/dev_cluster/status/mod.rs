@@ -132,19 +132,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
         timing_profile: old
             .timing_profile
             .or_else(|| scope.host.as_ref().map(|(host, _)| timing_profile::for_cluster(cluster, host))),
-        network: scope
-            .stored
-            .as_ref()
-            .map(|stored| NetworkStatus {
-                name: scope.network(),
-                former_endpoints: former_endpoints::resolve(&cluster.spec, &stored.allocations, &scope.peers),
-                node_cidr: stored.allocations.node_cidr.to_string(),
-                dns_domain: names::dns_zone(&metadata::namespace(cluster), &name),
-                ingress_address: ipam::ingress_address(&stored.allocations.node_cidr)
-                    .map(|address| address.to_string()),
-                ingress_domain: Some(names::ingress_domain(&metadata::namespace(cluster), &name)),
-            })
-            .or(last.network),
+        network: network_status(scope).or(last.network),
         kubeconfig_secret: observed
             .secrets
             .kubeconfig
@@ -210,6 +198,19 @@ fn explain_unhealthy_machines(updates: &mut [ConditionUpdate], why: &str) {
     for update in updates.iter_mut().filter(|c| of_nodes.contains(&c.type_) && c.status == Status::False) {
         update.message = format!("{}; {why}", update.message.trim_end_matches('.'));
     }
+}
+
+fn network_status(scope: &ClusterScope) -> Option<NetworkStatus> {
+    let (cluster, allocations) = (&scope.cluster, scope.allocations()?);
+    let (namespace, name) = (metadata::namespace(cluster), metadata::name(cluster));
+    Some(NetworkStatus {
+        name: scope.network(),
+        node_cidr: allocations.node_cidr.to_string(),
+        dns_domain: names::dns_zone(&namespace, &name),
+        ingress_address: ipam::ingress_address(&allocations.node_cidr).map(|address| address.to_string()),
+        ingress_domain: Some(names::ingress_domain(&namespace, &name)),
+        former_endpoints: former_endpoints::resolve(&cluster.spec, allocations, &scope.peers),
+    })
 }
 
 fn control_plane_status(scope: &ClusterScope, machine: &DevMachine) -> ControlPlaneStatus {
