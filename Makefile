@@ -104,7 +104,7 @@ test: ## Run all checks and tests that CI runs (about 25 minutes after the build
 	@hack/test
 
 .PHONY: e2e
-e2e: ## Run the end-to-end tests, which take hours (SUITES='simulation containers tutorial commands snapshots team install fresh takeover emulated')
+e2e: ## Run the end-to-end tests, which take hours (SUITES='simulation containers tutorial commands snapshots networks team install fresh takeover emulated')
 	@$(if $(value CASE),hack/test --case "$$CASE",hack/e2e $(SUITES))
 
 .PHONY: e2e-list
@@ -124,7 +124,7 @@ e2e-kvm: ## Install and test the package on this computer, with KVM and the Inte
 	@tests/kvm $(STEPS)
 
 .PHONY: conformance
-conformance: build-packages ## Run Kubernetes' conformance tests on container machines (run it as root; FOCUS=regular expression)
+conformance: build-packages ## Run Kubernetes' conformance tests on container machines (run it as root; FOCUS=regular expression CNI=cilium)
 	@cargo build --quiet --locked --package seedbed-cli --package seedbed-operator
 	@tests/conformance/run
 

@@ -4,8 +4,8 @@ use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
     access, action, addons, charts, commands, control_plane_settings, creation, data_loss, deletion, disks,
     docs, gitops, high_availability, hypervisor, images, install, instances, manifests, memory, mishaps,
-    network_policies, outages, pod_networks, pools, secrets, settings, snapshots, takeover, upgrades,
-    user_data, workers, workloads,
+    network_policies, networks, outages, pod_networks, pools, secrets, settings, snapshots, takeover,
+    upgrades, user_data, workers, workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -118,6 +118,12 @@ fn alone() -> Vec<Case> {
         [Commands] "access: pods reach mounts and host aliases", Instance => access::pods_reach_mounts_and_aliases;
         [Commands] "access: peers reach each other", Instance => access::peers_reach_each_other;
         [Emulated] "access: virtual machines have mounts, NFS and AppArmor", Instance => access::virtual_machines_have_mounts_nfs_and_apparmor;
+        [Networks] "Cilium: replaces kube-proxy, through hibernation, a restore and a clone", Instance => networks::cilium::replaces_kube_proxy;
+        [Networks] "Cilium: enforces policies through a rollback and an upgrade", Instance => networks::cilium::survives_upgrades;
+        [Networks] "Cilium: survives the loss of the node with the API address", Instance => networks::cilium::survives_a_control_plane_node;
+        [Networks] "Cilium: your own installation works in a clone, and its failure is named", Instance => networks::own_plugin::is_cloned_and_reported;
+        [Networks] "clones: stored API addresses lead to the clone, with Flannel", Instance => networks::former_endpoints::lead_to_the_clone;
+        [Networks] "ACME: an Ingress gets its certificate, also in a clone and after an upgrade", Instance => networks::acme::ingress_gets_its_certificate;
         [Team] "charts: an operator in a cluster manages two remote hosts", BareInstance => charts::operator_manages_two_remote_hosts;
         [Tutorial] "docs: the tutorial prints what its page shows", Nothing => docs::tutorial::prints_what_its_page_shows;
         [Containers] "docs: the quick start works", Nothing => docs::quick_start::works;

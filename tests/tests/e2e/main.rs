@@ -36,6 +36,7 @@ mod manifests;
 mod memory;
 mod mishaps;
 mod network_policies;
+mod networks;
 mod outages;
 mod outside;
 mod pod_networks;

@@ -8,6 +8,7 @@ mod web;
 
 use serde_json::json;
 
+pub use self::aliases::address_of_computer;
 pub use self::peers::peers_reach_each_other;
 use crate::harness::Computer;
 use crate::terminal::like;

@@ -21,6 +21,7 @@ pub enum Suite {
     Tutorial,
     Commands,
     Snapshots,
+    Networks,
     Team,
     Install,
     Fresh,
