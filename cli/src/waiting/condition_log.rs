@@ -52,7 +52,7 @@ impl ConditionLog {
                 condition.status != "True" && WAITING_REASONS.contains(&condition.reason.as_str());
             // Conditions that are not true yet when an object first appears are not changes.
             if !first || condition.status == "True" || is_obstacle {
-                let is_milestone = is_milestone(key, condition);
+                let is_milestone = is_obstacle || is_milestone(key, condition);
                 let line = |text| Line { object: key.name.clone(), text, is_milestone, is_obstacle };
                 lines.extend(describe(key, condition).map(line));
             }
