@@ -7,7 +7,11 @@ use std::{
 };
 
 use super::git::{check_url, git, url_of};
-use crate::{bundled, console::Console, error::Error};
+use crate::{
+    bundled,
+    console::{Console, quoted},
+    error::Error,
+};
 
 /// The files of a new repository, among those that come with the program.
 const TEMPLATE: &str = "config/gitops";
@@ -46,7 +50,7 @@ pub(crate) fn init(dir: &Path, url: Option<&str>, console: &Console) -> Result<(
     }
     console.print(&format!(
         "Created the repository {0}. To create its cluster, run:\n\nkubectl seedbed up --gitops {0}",
-        dir.display()
+        quoted(&dir.to_string_lossy())
     ));
     Ok(())
 }

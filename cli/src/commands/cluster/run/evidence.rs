@@ -8,7 +8,7 @@ use super::{Run, signals::Signals};
 use crate::{
     args::Timeout,
     commands::{snapshot::take_new, support_bundle::support_bundle},
-    console::Console,
+    console::{Console, quoted},
     seed_cluster::SeedCluster,
 };
 
@@ -75,12 +75,4 @@ fn clone_command(Run { target, seed, .. }: &Run<'_>, snapshot: &str) -> String {
     ];
     let flags = flags.into_iter().filter_map(|(flag, value)| Some(format!(" --{flag} {}", quoted(&value?))));
     format!("kubectl seedbed cluster clone snapshot/{snapshot} debug{}", flags.collect::<String>())
-}
-
-fn quoted(word: &str) -> String {
-    if word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:@".contains(c)) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
 }
