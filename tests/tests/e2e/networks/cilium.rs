@@ -102,6 +102,9 @@ pub fn survives_a_control_plane_node(computer: &mut Computer) {
     let policies = Policies::apply(t, others);
     t.check("the node has the API address", has_address(holder));
     t.seedbed("node kill").arg(holder).run();
+    // The operator would start it again at once.
+    t.seedbed("node halt").arg(holder).run();
+    t.wait_for(60, "another node has it", || has_address(others[0]).or_else(|_| has_address(others[1])));
     // Both pods of CoreDNS can have been on that node, and Kubernetes would move them only after five minutes.
     t.wait_for(120, "the API server responds", || t.child("dev", "cordon").arg(holder).output());
     t.child("dev", "-n kube-system delete pods --selector k8s-app=kube-dns --wait=false").run();

@@ -30,7 +30,6 @@ pub fn is_cloned_and_reported(computer: &mut Computer) {
     };
     set_mode("pigeon");
     t.seedbed("node kill try-cp-0").run();
-    t.seedbed("node start try-cp-0 --wait=false").run();
     let cause = "*the network plugin's pod kube-system/cilium-*pigeon*";
     for (condition, reason) in [("Ready", "NetworkPluginNotReady"), ("DNSReady", "DNSUnavailable")] {
         t.wait_for(240, &format!("{condition} has the plugin's error"), || {
