@@ -19,6 +19,12 @@ impl Policies {
             connect(t, "dev", "web", "db 80").output()
         });
         t.child("dev", "apply --validate=false --filename -").input(include_str!("policies.yaml")).run();
+        // On a busy computer, the agents need time for new policies. Later checks are less patient.
+        for (from, to) in [("web", "db 80"), ("web", "friend 80"), ("db", "web 80")] {
+            t.wait_for(180, &format!("{from} no longer reaches {to}"), || {
+                connect(t, "dev", from, to).refuses("*nc: timed out*")
+            });
+        }
         let policies = Self(TcpListener::bind((address_of_computer(t), 0)).unwrap());
         policies.are_enforced(t, "dev");
         policies
