@@ -8,9 +8,9 @@ use tokio::sync::broadcast;
 
 use crate::DiskCopies;
 use crate::{
-    AttachedDisk, ByteSource, DomainInfo, DomainSpec, HostEvent, HostInfo, HostRequest, HostResponse,
-    HypervisorError, Inventory, NetworkInfo, NetworkSpec, NicSpec, Owner, Reservation, VolumeFormat,
-    VolumeInfo, VolumeSpec,
+    AttachedDisk, AttachedVolume, ByteSource, DomainInfo, DomainSpec, HostEvent, HostInfo, HostRequest,
+    HostResponse, HypervisorError, Inventory, NetworkInfo, NetworkSpec, NicSpec, Owner, Reservation,
+    VolumeFormat, VolumeInfo, VolumeSpec,
 };
 
 /// Sends a request and returns the content of the response.
@@ -63,6 +63,11 @@ pub trait Hypervisor: Send + Sync + 'static {
     /// Returns the volume in the host's pool, or `None` if the host reports that it does not exist.
     async fn volume(&self, name: &str) -> Result<Option<VolumeInfo>, HypervisorError> {
         read!(self, HostRequest::Volume { name: name.to_owned() }, Volume)
+    }
+
+    /// Returns the volumes whose names start with the prefix. Here, a volume is `complete` unless it is an unfinished copy.
+    async fn volumes(&self, prefix: &str) -> Result<Vec<VolumeInfo>, HypervisorError> {
+        read!(self, HostRequest::Volumes { prefix: prefix.to_owned() }, Volumes)
     }
 
     /// Returns false if the host reports that it has no directory with this absolute path.
@@ -147,6 +152,11 @@ pub trait Hypervisor: Send + Sync + 'static {
     /// digest.
     async fn delete_volume(&self, name: &str) -> Result<(), HypervisorError> {
         self.call(HostRequest::DeleteVolume { name: name.to_owned() }).await.map(drop)
+    }
+
+    /// Expands a raw volume, and never shrinks it. A guest sees the new size after [`Self::attach_volume`].
+    async fn grow_volume(&self, name: &str, capacity_bytes: u64) -> Result<(), HypervisorError> {
+        self.call(HostRequest::GrowVolume { name: name.to_owned(), capacity_bytes }).await.map(drop)
     }
 
     /// Defines the domain and stores the owner in its metadata. Does nothing if the domain exists with the
@@ -296,6 +306,40 @@ pub trait Hypervisor: Send + Sync + 'static {
             domain: domain.to_owned(),
             owner: owner.clone(),
             serial: serial.to_owned(),
+        })
+        .await
+        .map(drop)
+    }
+
+    /// Attaches a volume to a running domain, until the domain is powered off. If it is attached, updates the size that the guest
+    /// sees. Fails if the volume is not shared and another domain has it.
+    async fn attach_volume(
+        &self,
+        domain: &str,
+        owner: &Owner,
+        volume: &AttachedVolume,
+    ) -> Result<(), HypervisorError> {
+        self.call(HostRequest::AttachVolume {
+            domain: domain.to_owned(),
+            owner: owner.clone(),
+            volume: volume.clone(),
+        })
+        .await
+        .map(drop)
+    }
+
+    /// Detaches a volume. Unless it is shared, the guest cannot write to it afterwards, even if it has not unmounted it. To
+    /// ensure that, a container machine that still uses the volume is powered off. Succeeds if the domain does not have the volume.
+    async fn detach_volume(
+        &self,
+        domain: &str,
+        owner: &Owner,
+        volume: &AttachedVolume,
+    ) -> Result<(), HypervisorError> {
+        self.call(HostRequest::DetachVolume {
+            domain: domain.to_owned(),
+            owner: owner.clone(),
+            volume: volume.clone(),
         })
         .await
         .map(drop)

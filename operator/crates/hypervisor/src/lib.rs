@@ -29,8 +29,9 @@ pub use hypervisor::Hypervisor;
 pub use middleware::{Call, Middleware, WithMiddleware};
 pub use request::{HostRequest, HostResponse, Verb};
 pub use types::{
-    AttachedDisk, Boot, ByteSource, CopyMethod, DISK_COPY_SUFFIX, DiskCopies, DiskSpec, DnsRecord,
-    DomainInfo, DomainSpec, DomainType, EventKind, HostEvent, HostInfo, Inventory, NetworkInfo, NetworkSpec,
-    NicSpec, Owner, PowerState, Reservation, Share, VolumeFormat, VolumeInfo, VolumeSpec, WildcardDomain,
+    AttachedDisk, AttachedVolume, Boot, ByteSource, CopyMethod, DISK_COPY_SUFFIX, DiskCopies, DiskSpec,
+    DnsRecord, DomainInfo, DomainSpec, DomainType, EventKind, HostEvent, HostInfo, Inventory, NetworkInfo,
+    NetworkSpec, NicSpec, Owner, PowerState, Reservation, Share, VolumeFormat, VolumeInfo, VolumeSpec,
+    WildcardDomain,
 };
 pub use unavailable::Unavailable;

@@ -62,11 +62,15 @@ impl<'a> From<&'a HostRequest> for Call<'a> {
         match request {
             R::Host | R::Inventory | R::FreeSpace => read(""),
             R::HasDirectory { path } => read(path),
-            R::Domain { name } | R::Network { name } | R::Volume { name } => read(name),
+            R::Domain { name } | R::Network { name } | R::Volume { name } | R::Volumes { prefix: name } => {
+                read(name)
+            }
             R::EnsureNetwork { spec } => write(&spec.name, Some(&spec.owner), spec.cidr.to_string().into()),
             R::DefineDomain { spec } => write(&spec.name, Some(&spec.owner), spec.uuid.to_string().into()),
             R::CreateVolume { spec } => write(&spec.name, None, "".into()),
-            R::UploadVolume { name, .. } | R::DeleteVolume { name } => write(name, None, "".into()),
+            R::UploadVolume { name, .. } | R::DeleteVolume { name } | R::GrowVolume { name, .. } => {
+                write(name, None, "".into())
+            }
             R::ReserveAddress { network, owner, reservation } => {
                 write(network, Some(owner), reservation.ip.to_string().into())
             }
@@ -82,6 +86,9 @@ impl<'a> From<&'a HostRequest> for Call<'a> {
                 )
             }
             R::AttachDisk { domain, owner, disk } => write(domain, Some(owner), disk.serial.as_str().into()),
+            R::AttachVolume { domain, owner, volume } | R::DetachVolume { domain, owner, volume } => {
+                write(domain, Some(owner), volume.volume.as_str().into())
+            }
             R::ReleaseAddress { network: name, owner, mac: detail }
             | R::DetachDisk { domain: name, owner, serial: detail }
             | R::AgentCommand { domain: name, owner, command: detail, .. } => {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AttachedDisk, ByteSource, DiskCopies, DomainInfo, DomainSpec, HostInfo, Inventory, NetworkInfo,
-    NetworkSpec, NicSpec, Owner, Reservation, VolumeFormat, VolumeInfo, VolumeSpec,
+    AttachedDisk, AttachedVolume, ByteSource, DiskCopies, DomainInfo, DomainSpec, HostInfo, Inventory,
+    NetworkInfo, NetworkSpec, NicSpec, Owner, Reservation, VolumeFormat, VolumeInfo, VolumeSpec,
 };
 
 /// A call to a host. Each variant corresponds to a method of [`Hypervisor`](crate::Hypervisor).
@@ -28,6 +28,9 @@ pub enum HostRequest {
     },
     Volume {
         name: String,
+    },
+    Volumes {
+        prefix: String,
     },
     HasDirectory {
         path: String,
@@ -64,6 +67,10 @@ pub enum HostRequest {
     },
     DeleteVolume {
         name: String,
+    },
+    GrowVolume {
+        name: String,
+        capacity_bytes: u64,
     },
     DefineDomain {
         spec: DomainSpec,
@@ -133,6 +140,16 @@ pub enum HostRequest {
         owner: Owner,
         serial: String,
     },
+    AttachVolume {
+        domain: String,
+        owner: Owner,
+        volume: AttachedVolume,
+    },
+    DetachVolume {
+        domain: String,
+        owner: Owner,
+        volume: AttachedVolume,
+    },
     AgentCommand {
         domain: String,
         owner: Owner,
@@ -153,6 +170,8 @@ pub enum HostResponse {
     Network(Option<NetworkInfo>),
     /// Response to [`HostRequest::Volume`].
     Volume(Option<VolumeInfo>),
+    /// Response to [`HostRequest::Volumes`].
+    Volumes(Vec<VolumeInfo>),
     /// Response to [`HostRequest::HasDirectory`].
     Exists(bool),
     /// Response to [`HostRequest::FreeSpace`].
@@ -171,6 +190,7 @@ impl HostRequest {
             Self::Domain { name } => format!("read domain {name}"),
             Self::Network { name } => format!("read network {name}"),
             Self::Volume { name } => format!("read volume {name}"),
+            Self::Volumes { prefix } => format!("list the volumes {prefix}*"),
             Self::HasDirectory { path } => format!("check the directory {path}"),
             Self::FreeSpace => "read the free space of the storage pool".to_owned(),
             Self::EnsureNetwork { spec } => format!("create network {}", spec.name),
@@ -184,6 +204,7 @@ impl HostRequest {
             Self::CreateVolume { spec } => format!("create volume {}", spec.name),
             Self::UploadVolume { name, .. } => format!("upload volume {name}"),
             Self::DeleteVolume { name } => format!("delete volume {name}"),
+            Self::GrowVolume { name, .. } => format!("expand volume {name}"),
             Self::DefineDomain { spec } => format!("define domain {}", spec.name),
             Self::ResizeDomain { name, .. } => format!("resize domain {name}"),
             Self::StartDomain { name, .. } => format!("start domain {name}"),
@@ -205,6 +226,12 @@ impl HostRequest {
                 format!("attach disk {} to domain {domain}", disk.serial)
             }
             Self::DetachDisk { domain, serial, .. } => format!("detach disk {serial} from domain {domain}"),
+            Self::AttachVolume { domain, volume, .. } => {
+                format!("attach volume {} to domain {domain}", volume.serial)
+            }
+            Self::DetachVolume { domain, volume, .. } => {
+                format!("detach volume {} from domain {domain}", volume.serial)
+            }
             Self::AgentCommand { domain, .. } => format!("send a command to the guest agent of {domain}"),
         }
     }

@@ -1,6 +1,6 @@
 //! Data that callers exchange with a host.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Debug};
 use std::io::{self, Read};
 use std::net::Ipv4Addr;
@@ -104,9 +104,20 @@ pub struct DiskCopies {
     pub owner: Owner,
     /// The volume of each disk and that of its copy, which ends with [`DISK_COPY_SUFFIX`]. The root disk comes first.
     pub volumes: Vec<(String, String)>,
-    /// Whether the root disk is lost, so that `volumes` has only extra disks. Such a domain has to be off.
+    /// Whether `volumes` has only other disks than the root disk.
     #[serde(default)]
     pub lacks_root: bool,
+    /// The serial of the attached volume whose file system is frozen. Without one, all file systems of the guest are.
+    #[serde(default)]
+    pub freezes_only: Option<String>,
+}
+
+impl DiskCopies {
+    /// Returns the copies of volumes that no domain uses.
+    pub fn detached(owner: Owner, volumes: Vec<(String, String)>) -> Self {
+        // The domains of machines have a dot in their names, and a domain that does not exist counts as off.
+        Self { domain: "seedbed-no-domain".to_owned(), owner, volumes, lacks_root: true, freezes_only: None }
+    }
 }
 
 /// All objects on a host, whether Seedbed manages them or not.
@@ -148,6 +159,13 @@ pub struct DomainInfo {
     /// Serials of the disks that were attached while the domain is running, without those of its definition.
     /// Empty for domains without Seedbed's metadata.
     pub hotplugged_disks: Vec<String>,
+    /// The volumes that the guest may have, each with the size that it sees. The size is 0 if an attach or a detach is
+    /// unfinished.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub attached_volumes: BTreeMap<String, u64>,
+    /// Whether it is a virtual machine without the controller to which volumes are attached.
+    #[serde(default)]
+    pub lacks_volume_controller: bool,
     /// Whether the first disk has a snapshot; `None` if the host has no snapshots.
     pub has_snapshot: Option<bool>,
 }
@@ -323,6 +341,17 @@ impl AttachedDisk {
             )
         })
     }
+}
+
+/// A raw volume that a running guest can read and write.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AttachedVolume {
+    pub volume: String,
+    /// Identifies the device in the guest, as `/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_<serial>`. It consists of at most 20
+    /// letters, digits and hyphens.
+    pub serial: String,
+    /// Whether several machines may have it. That is safe only if they share a kernel.
+    pub shared: bool,
 }
 
 /// A network card of a domain.

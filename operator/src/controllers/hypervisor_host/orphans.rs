@@ -132,6 +132,8 @@ pub mod tests {
             memory_bytes: 1,
             cpus: 1,
             hotplugged_disks: Vec::new(),
+            attached_volumes: BTreeMap::new(),
+            lacks_volume_controller: false,
             has_snapshot: None,
         }
     }

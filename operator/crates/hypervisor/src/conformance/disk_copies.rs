@@ -35,8 +35,13 @@ async fn copy_while_started(
         host.suspend_domain(&spec.name, &spec.owner).await?;
     }
     let volumes = vec![(disk.to_owned(), copy.to_owned())];
-    let machines =
-        [DiskCopies { domain: spec.name.clone(), owner: spec.owner.clone(), volumes, lacks_root: false }];
+    let machines = [DiskCopies {
+        domain: spec.name.clone(),
+        owner: spec.owner.clone(),
+        volumes,
+        lacks_root: false,
+        freezes_only: None,
+    }];
     host.copy_disks(&machines).await?;
     Ok(host.copy_disks(&machines).await?)
 }

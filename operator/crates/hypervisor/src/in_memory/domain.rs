@@ -1,6 +1,6 @@
 //! The state of a domain.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::error::CallError;
 use crate::{AttachedDisk, DomainInfo, DomainSpec, Owner, PowerState};
@@ -16,6 +16,7 @@ pub(super) struct Domain {
     pub(super) disconnected: BTreeSet<String>,
     /// Attached since the domain was started.
     pub(super) hotplugged_disks: Vec<AttachedDisk>,
+    pub(super) attached_volumes: BTreeMap<String, u64>,
     /// Whether the first disk has a snapshot.
     pub(super) has_snapshot: bool,
 }
@@ -29,6 +30,7 @@ impl Domain {
             power: PowerState::Off,
             disconnected: BTreeSet::new(),
             hotplugged_disks: Vec::new(),
+            attached_volumes: BTreeMap::new(),
             has_snapshot: false,
         }
     }
@@ -48,6 +50,8 @@ impl Domain {
                 .owner()
                 .map(|_| self.hotplugged_disks.iter().map(|disk| disk.serial.clone()).collect())
                 .unwrap_or_default(),
+            attached_volumes: self.attached_volumes.clone(),
+            lacks_volume_controller: false,
             has_snapshot: Some(self.has_snapshot),
         }
     }

@@ -3,7 +3,7 @@
 use super::domain::Domain;
 use super::error::CallError;
 use super::state::{Change, State};
-use crate::{AttachedDisk, Boot, DomainSpec, NicSpec, Owner, PowerState};
+use crate::{AttachedDisk, AttachedVolume, Boot, DomainSpec, NicSpec, Owner, PowerState};
 
 impl State {
     pub(super) fn add_foreign_domain(&mut self, spec: DomainSpec, with_metadata: bool) {
@@ -238,6 +238,41 @@ impl State {
         Ok(())
     }
 
+    pub(super) fn attach_volume(
+        &mut self,
+        name: &str,
+        owner: &Owner,
+        attached: &AttachedVolume,
+    ) -> Result<(), CallError> {
+        self.check_on(name, owner)?;
+        let volume = &attached.volume;
+        let bytes = self
+            .volumes
+            .get(volume)
+            .ok_or_else(|| CallError::NotFound(format!("volume {volume}")))?
+            .capacity_bytes;
+        if !attached.shared
+            && self
+                .domains
+                .iter()
+                .any(|(other, domain)| other != name && domain.attached_volumes.contains_key(volume))
+        {
+            return Err(CallError::OperationFailed("another machine still uses the volume".to_owned()));
+        }
+        if let Some(domain) = self.domains.get_mut(name) {
+            domain.attached_volumes.insert(volume.clone(), bytes);
+        }
+        Ok(())
+    }
+
+    pub(super) fn detach_volume(&mut self, name: &str, owner: &Owner, volume: &str) -> Result<(), CallError> {
+        self.owned(name, owner)?;
+        if let Some(domain) = self.domains.get_mut(name) {
+            domain.attached_volumes.remove(volume);
+        }
+        Ok(())
+    }
+
     pub(super) fn hotplugged_disks(&self, name: &str) -> &[AttachedDisk] {
         self.domains.get(name).map_or(&[], |domain| &domain.hotplugged_disks)
     }
@@ -267,6 +302,7 @@ impl State {
             domain.power = power;
             if matches!(power, PowerState::Off | PowerState::Crashed) {
                 domain.hotplugged_disks.clear();
+                domain.attached_volumes.clear();
                 domain.disconnected.clear();
             }
         }

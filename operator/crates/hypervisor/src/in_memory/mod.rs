@@ -372,6 +372,9 @@ impl Hypervisor for InMemoryHypervisor {
             HostRequest::FreeSpace => {
                 return Ok(HostResponse::Bytes(self.read(State::host).pool_available_bytes));
             }
+            HostRequest::Volumes { prefix } => {
+                return Ok(HostResponse::Volumes(self.read(|state| state.volumes_with_prefix(prefix))));
+            }
             HostRequest::AgentCommand { domain, owner, command, .. } => {
                 return self.send_agent_command(operation, domain, owner, command).map(HostResponse::Agent);
             }
@@ -449,6 +452,15 @@ impl Hypervisor for InMemoryHypervisor {
             }
             HostRequest::CopyDisks { machines } => {
                 self.try_update(operation, |state| state.copy_disks(machines))
+            }
+            HostRequest::GrowVolume { name, capacity_bytes } => {
+                self.try_update(operation, |state| state.grow_volume(name, *capacity_bytes))
+            }
+            HostRequest::AttachVolume { domain, owner, volume } => {
+                self.try_update(operation, |state| state.attach_volume(domain, owner, volume))
+            }
+            HostRequest::DetachVolume { domain, owner, volume } => {
+                self.try_update(operation, |state| state.detach_volume(domain, owner, &volume.volume))
             }
             HostRequest::AttachDisk { domain, owner, disk } => {
                 self.try_update(operation, |state| state.attach_disk(domain, owner, disk))

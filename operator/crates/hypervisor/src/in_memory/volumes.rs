@@ -43,6 +43,19 @@ impl State {
         Ok(())
     }
 
+    /// Copies are made in one step here, so none is unfinished.
+    pub(super) fn volumes_with_prefix(&self, prefix: &str) -> Vec<VolumeInfo> {
+        let found = self.volumes.range(prefix.to_owned()..).take_while(|(name, _)| name.starts_with(prefix));
+        found.map(|(_, volume)| VolumeInfo { complete: true, ..volume.clone() }).collect()
+    }
+
+    pub(super) fn grow_volume(&mut self, name: &str, capacity_bytes: u64) -> Result<(), CallError> {
+        let volume =
+            self.volumes.get_mut(name).ok_or_else(|| CallError::NotFound(format!("volume {name}")))?;
+        volume.capacity_bytes = volume.capacity_bytes.max(capacity_bytes);
+        Ok(())
+    }
+
     pub(super) fn copy_disks(&mut self, machines: &[DiskCopies]) -> Result<(), CallError> {
         let volumes = || machines.iter().flat_map(|machine| &machine.volumes);
         if volumes().all(|(_, copy)| self.is_complete(copy)) {

@@ -30,7 +30,7 @@ impl Session {
         let mut targets = Vec::new();
         for (position, (volume, copy)) in machine.volumes.iter().enumerate() {
             // During an upgrade, the root disk is an overlay of another name.
-            let disk = if position == 0 {
+            let disk = if position == 0 && !machine.lacks_root {
                 disks.first()
             } else {
                 disks.iter().find(|disk| disk.volume.as_ref() == Some(volume))

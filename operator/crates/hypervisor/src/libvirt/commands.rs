@@ -25,6 +25,17 @@ impl Session {
         script: &str,
         arguments: &[&str],
     ) -> Result<(), HypervisorError> {
+        self.printed_in_guest(name, domain, script, arguments).map(drop)
+    }
+
+    /// Does the same, and returns the script's output.
+    pub(super) fn printed_in_guest(
+        &self,
+        name: &str,
+        domain: &Domain,
+        script: &str,
+        arguments: &[&str],
+    ) -> Result<String, HypervisorError> {
         let process = self.start_in_guest(name, domain, script, arguments)?;
         self.wait_in_guest(name, domain, process, Instant::now() + COMMAND_TIMEOUT)
     }
@@ -47,11 +58,13 @@ impl Session {
         domain: &Domain,
         process: Process,
         deadline: Instant,
-    ) -> Result<(), HypervisorError> {
+    ) -> Result<String, HypervisorError> {
         loop {
             let status: Status = self.send_to_agent(name, domain, EXEC_STATUS, process)?;
             match status.into_output().map_err(|error| self.invalid_response(name, &error))? {
-                Some(Output { exit: Exit::Code(0), .. }) => return Ok(()),
+                Some(Output { exit: Exit::Code(0), stdout, .. }) => {
+                    return Ok(String::from_utf8_lossy(&stdout).trim().to_owned());
+                }
                 Some(Output { exit, stderr, .. }) => {
                     return Err(self.operation_failed(format!(
                         "a command in machine {name} exited with status {}: {}",

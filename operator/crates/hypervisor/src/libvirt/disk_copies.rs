@@ -5,9 +5,10 @@ use std::time::Duration;
 use virt::domain::Domain;
 use virt::storage_pool::StoragePool;
 
+use super::freeze::FrozenGuest;
 use super::session::Session;
 use super::volumes::completion_marker;
-use crate::{CopyMethod, DiskCopies, HypervisorError, PowerState, VolumeFormat};
+use crate::{CopyMethod, DISK_COPY_SUFFIX, DiskCopies, HypervisorError, PowerState, VolumeFormat};
 
 /// How long guests stay frozen at most if their disks are copied at once. Emulated ones need some seconds to answer.
 const SHORT_FREEZE: Duration = Duration::from_secs(30);
@@ -55,7 +56,13 @@ impl Session {
         }
         // A suspended guest writes nothing, and could not answer.
         let guests = running.iter().filter(|(_, _, power)| *power == PowerState::Running);
-        let guests: Vec<_> = guests.map(|(machine, domain, _)| (machine.domain.as_str(), domain)).collect();
+        let guests: Vec<_> = guests
+            .map(|(machine, domain, _)| FrozenGuest {
+                name: &machine.domain,
+                domain,
+                only_disk: machine.freezes_only.as_deref(),
+            })
+            .collect();
         let limit = if (self.machine_type.copy_method)(self) == CopyMethod::Full {
             LONG_FREEZE
         } else {
@@ -93,10 +100,13 @@ impl Session {
             let volume = overlay.as_ref().filter(|_| position == 0).unwrap_or(volume);
             let source =
                 self.find_copy(pool, volume)?.ok_or_else(|| self.not_found(format!("volume {volume}")))?;
-            let is_raw = position > 0 || method != CopyMethod::Overlay;
-            // libvirt guesses the format from the first bytes, which the guest has written. It would open the files that they name.
-            if is_raw && !self.parsed_volume(&source)?.is_raw {
-                return Err(self.operation_failed(format!("volume {volume} cannot be copied, because its content starts with the header of a disk image; create a file system on that disk, and store the image in a file there")));
+            let is_raw = if volume.ends_with(DISK_COPY_SUFFIX) {
+                format == VolumeFormat::Raw
+            } else {
+                position > 0 || method != CopyMethod::Overlay
+            };
+            if is_raw {
+                self.check_raw(volume, &source)?;
             }
             self.copy_volume(pool, &self.copy_spec(&source, copy, format)?, &source)?;
         }

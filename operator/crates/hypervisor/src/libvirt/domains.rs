@@ -208,6 +208,7 @@ impl Session {
             self.supports_snapshots.then_some(false)
         };
         let connected = !is_on || parsed.owner.is_none() || self.is_connected(domain, &parsed)?;
+        let attached_volumes = parsed.attachments.of_start(domain.id());
         let hotplugged_disks = if is_on && parsed.owner.is_some() {
             let hotplugged = parsed.disks.into_iter().filter(DiskXml::is_hotplugged);
             let serials = hotplugged.filter_map(|disk| disk.serial);
@@ -226,6 +227,8 @@ impl Session {
             memory_bytes: parsed.memory_bytes,
             cpus: parsed.cpus,
             hotplugged_disks,
+            attached_volumes,
+            lacks_volume_controller: self.machine_type.needs_volume_controller && !parsed.has_scsi_controller,
             has_snapshot,
         })
     }

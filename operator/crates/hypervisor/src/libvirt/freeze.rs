@@ -18,38 +18,50 @@ const WAIT_UNTIL_FROZEN: &str =
 /// `mkdir -p` would wait for the frozen root file system.
 const THAW: &str = r#"[ -d "$1" ] || mkdir "$1"; : >"$1/thaw""#;
 
+/// A guest to freeze.
+pub(super) struct FrozenGuest<'a> {
+    pub name: &'a str,
+    pub domain: &'a Domain,
+    /// The serial number of the one disk to freeze. Without it, all disks are frozen.
+    pub only_disk: Option<&'a str>,
+}
+
 impl Session {
     /// Runs `work` while all guests are frozen. Fails if one of them has continued earlier, which it does after `limit`.
     pub(super) fn while_frozen(
         &self,
-        guests: &[(&str, &Domain)],
+        guests: &[FrozenGuest<'_>],
         limit: Duration,
         work: impl FnOnce() -> Result<(), HypervisorError>,
     ) -> Result<(), HypervisorError> {
-        self.for_all(guests, |(name, domain)| self.run_in_guest(name, domain, FLUSH, &[]))?;
+        self.for_all(guests, |guest| match guest.only_disk {
+            Some(_) => Ok(()),
+            None => self.run_in_guest(guest.name, guest.domain, FLUSH, &[]),
+        })?;
         let (folder, seconds) =
             (format!("/run/seedbed/freeze.{}", Uuid::new_v4()), limit.as_secs().to_string());
         let began = Instant::now();
-        let scripts = self.in_parallel(guests, |(name, domain)| {
-            self.start_in_guest(name, domain, include_str!("freeze.sh"), &[&folder, &seconds])
+        let scripts = self.in_parallel(guests, |guest| {
+            let arguments = [&folder, &seconds, guest.only_disk.unwrap_or_default()];
+            self.start_in_guest(guest.name, guest.domain, include_str!("freeze.sh"), &arguments)
         });
         let started: Vec<(&str, &Domain, Process)> = guests
             .iter()
             .zip(&scripts)
-            .filter_map(|((name, domain), pid)| Some((*name, *domain, *pid.as_ref().ok()?)))
+            .filter_map(|(guest, pid)| Some((guest.name, guest.domain, *pid.as_ref().ok()?)))
             .collect();
         let done = scripts
             .iter()
             .try_for_each(|pid| pid.clone().map(drop))
             .and_then(|()| {
-                self.for_all(guests, |(name, domain)| {
-                    self.run_in_guest(name, domain, WAIT_UNTIL_FROZEN, &[&folder])
+                self.for_all(guests, |guest| {
+                    self.run_in_guest(guest.name, guest.domain, WAIT_UNTIL_FROZEN, &[&folder])
                 })
             })
             .and_then(|()| work());
         let thawed = self.for_all(&started, |(name, domain, pid)| {
             self.run_in_guest(name, domain, THAW, &[&folder])?;
-            self.wait_in_guest(name, domain, *pid, Instant::now() + COMMAND_TIMEOUT)
+            self.wait_in_guest(name, domain, *pid, Instant::now() + COMMAND_TIMEOUT).map(drop)
         });
         tracing::info!(
             guests = guests.len(),

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Freezes the file systems on the guest's disks until the file thaw exists in the folder $1, and fails after $2 seconds. Because the guest
-# runs the script, the machine does not stay frozen if the operator dies.
+# runs the script, the machine does not stay frozen if the operator dies. If $3 is the serial of an attached volume, only its file system
+# is frozen.
 set -u
 folder=$1 deadline=$(($(date +%s) + $2))
 [ -d /run/seedbed ] || mkdir /run/seedbed
@@ -17,14 +18,20 @@ finish() {
 trap finish EXIT
 # A container shares these file systems with the host, which must keep running.
 shared=$(awk '$5 ~ "^/dev/seedbed-|^/var/lib/seedbed/(mounts/|images$)" { printf " %s ", $3 }' /proc/self/mountinfo) || exit
+volumes=$(stat --dereference --printf ' %Hr:%Lr ' /dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_"$3"* 2>/dev/null)
 # The latest mounts come first, because they can be stored in files of earlier ones.
 findmnt --raw --noheadings --types ext2,ext3,ext4,xfs,btrfs --options rw --output MAJ:MIN,TARGET |
-  awk -v shared="$shared" '!seen[$1]++ && !index(shared, " " $1 " ") { print $2 }' | tac >"$folder/found"
-while read -r escaped; do
+  awk -v shared="$shared" '!seen[$1]++ && !index(shared, " " $1 " ")' | tac >"$folder/found"
+while read -r device escaped; do
+  case $volumes in *" $device "*) kind=volume ;; *) kind=disk ;; esac
+  [ -z "$3" ] || [ $kind = volume ] || continue
   mount=$(/usr/bin/printf '%b' "$escaped")
-  if fsfreeze --freeze "$mount"; then
+  if error=$(LC_ALL=C fsfreeze --freeze "$mount" 2>&1); then
     echo "$mount" >>"$folder/mounts"
   elif mountpoint --quiet "$mount"; then
+    # Another container machine has frozen a volume that both have mounted.
+    case $kind:$error in volume:*'resource busy') continue ;; esac
+    echo "$error" >&2
     exit 1
   fi
 done <"$folder/found"

@@ -62,7 +62,7 @@ impl Session {
     }
 
     pub(super) fn inventory(&self) -> Result<Inventory, HypervisorError> {
-        Ok(Inventory { domains: self.domains()?, networks: self.networks()?, volumes: self.volumes()? })
+        Ok(Inventory { domains: self.domains()?, networks: self.networks()?, volumes: self.volumes("")? })
     }
 }
 

@@ -5,6 +5,7 @@
 //! own thread, with a timeout and a limit on concurrent calls. The host never accesses files of the
 //! operator's machine: they are uploaded.
 
+mod attachments;
 mod backing;
 mod backups;
 mod blocking;
@@ -26,6 +27,7 @@ mod machine_types;
 mod networks;
 mod power;
 mod reflinks;
+mod scsi;
 mod session;
 mod snapshots;
 mod upload;
@@ -177,6 +179,9 @@ impl Hypervisor for Libvirt {
             HostRequest::AttachDisk { .. } => (&self.agent_calls, COPY_TIMEOUT),
             // Like an agent command, this blocks its slot while the guest is unresponsive.
             HostRequest::DetachDisk { .. } => (&self.agent_calls, hotplug::DETACH_TIMEOUT + limits.call),
+            HostRequest::AttachVolume { .. } | HostRequest::DetachVolume { .. } => {
+                (&self.agent_calls, limits.power + limits.call)
+            }
             // libvirt asks the guest agent first.
             HostRequest::ShutdownDomain { .. } => (&self.agent_calls, limits.power),
             HostRequest::AgentCommand { timeout, .. } => (&self.agent_calls, *timeout + AGENT_MARGIN),
@@ -217,6 +222,9 @@ impl Session {
             HostRequest::Domain { name } => return self.domain(name).map(HostResponse::Domain),
             HostRequest::Network { name } => return self.network(name).map(HostResponse::Network),
             HostRequest::Volume { name } => return self.volume(name).map(HostResponse::Volume),
+            HostRequest::Volumes { prefix } => {
+                return self.volumes_with_prefix(prefix).map(HostResponse::Volumes);
+            }
             HostRequest::HasDirectory { path } => return self.has_directory(path).map(HostResponse::Exists),
             HostRequest::FreeSpace => return self.free_space().map(HostResponse::Bytes),
             HostRequest::AgentCommand { domain, owner, command, timeout } => {
@@ -255,6 +263,9 @@ impl Session {
             HostRequest::CommitSnapshot { domain, owner } => self.commit_snapshot(domain, owner),
             HostRequest::RevertToSnapshot { domain, owner } => self.revert_to_snapshot(domain, owner),
             HostRequest::CopyDisks { machines } => self.copy_disks(machines),
+            HostRequest::GrowVolume { name, capacity_bytes } => self.grow_volume(name, *capacity_bytes),
+            HostRequest::AttachVolume { domain, owner, volume } => self.attach_volume(domain, owner, volume),
+            HostRequest::DetachVolume { domain, owner, volume } => self.detach_volume(domain, owner, volume),
             HostRequest::AttachDisk { domain, owner, disk } => self.attach_disk(domain, owner, disk),
             HostRequest::DetachDisk { domain, owner, serial } => self.detach_disk(domain, owner, serial),
         };

@@ -13,7 +13,7 @@ use super::errors::{ErrorKind, classify, xml_error};
 use super::locks::{Consoles, VolumeLocks};
 use super::log_excerpt;
 use super::xml::{DomainXml, Driver, XmlError};
-use crate::{AttachedDisk, CopyMethod, DiskCopies, DomainSpec, DomainType, HypervisorError};
+use crate::{AttachedDisk, AttachedVolume, CopyMethod, DiskCopies, DomainSpec, DomainType, HypervisorError};
 
 type Outcome<T = ()> = Result<T, HypervisorError>;
 type OnDomain = fn(&Session, &str, &Domain) -> Outcome;
@@ -36,6 +36,9 @@ pub(super) struct MachineType {
     pub agent_command: fn(&Session, &str, &Domain, &str, Duration) -> Outcome<String>,
     pub attach_disk: fn(&Session, &str, &Domain, &AttachedDisk) -> Outcome,
     pub detach_disk: fn(&Session, &str, &Domain, &str) -> Outcome,
+    pub attach_volume: fn(&Session, &str, &Domain, &AttachedVolume) -> Outcome,
+    pub detach_volume: fn(&Session, &str, &Domain, &AttachedVolume) -> Outcome,
+    pub needs_volume_controller: bool,
     pub has_snapshot: fn(&Session, &str, &Domain, &DomainXml) -> Outcome<bool>,
     pub create_snapshot: OnDomain,
     pub commit_snapshot: OnDomain,

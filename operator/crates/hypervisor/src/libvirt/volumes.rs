@@ -23,7 +23,7 @@ pub(super) fn completion_marker(name: &str) -> String {
 }
 
 impl Session {
-    pub(super) fn volumes(&self) -> Result<Vec<VolumeInfo>, HypervisorError> {
+    pub(super) fn volumes(&self, prefix: &str) -> Result<Vec<VolumeInfo>, HypervisorError> {
         let pool = self.storage_pool()?;
         let volumes = pool.list_all_volumes(0).map_err(|error| self.map_error(&error))?;
         let named = volumes
@@ -32,7 +32,7 @@ impl Session {
             .collect::<Result<Vec<_>, HypervisorError>>()?;
         let present: HashSet<&str> = named.iter().map(|(name, _)| name.as_str()).collect();
         let mut infos = Vec::with_capacity(named.len());
-        for (name, volume) in &named {
+        for (name, volume) in named.iter().filter(|(name, _)| name.starts_with(prefix)) {
             // A marker without its volume is listed, because it is a leftover.
             let marked = name.strip_suffix(COMPLETION_SUFFIX).or_else(|| name.strip_suffix(COPYING_SUFFIX));
             let is_released = name.ends_with(RELEASED_SUFFIX)
@@ -47,6 +47,34 @@ impl Session {
             }
         }
         Ok(infos)
+    }
+
+    pub(super) fn volumes_with_prefix(&self, prefix: &str) -> Result<Vec<VolumeInfo>, HypervisorError> {
+        let (pool, mut volumes) = (self.storage_pool()?, self.volumes(prefix)?);
+        for volume in volumes.iter_mut().filter(|volume| !volume.name.ends_with(DISK_COPY_SUFFIX)) {
+            volume.complete = self.find_copy(&pool, &volume.name)?.is_some();
+        }
+        Ok(volumes)
+    }
+
+    pub(super) fn grow_volume(&self, name: &str, capacity_bytes: u64) -> Result<(), HypervisorError> {
+        let map_error = |error| self.map_error(&error);
+        let volume = self
+            .find_copy(&self.storage_pool()?, name)?
+            .ok_or_else(|| self.not_found(format!("volume {name}")))?;
+        self.check_raw(name, &volume)?;
+        if volume.info().map_err(map_error)?.capacity < capacity_bytes {
+            volume.resize(capacity_bytes, 0).map_err(map_error)?;
+        }
+        Ok(())
+    }
+
+    /// libvirt guesses the format from the first bytes, which the guest has written. It would open the files that they name.
+    pub(super) fn check_raw(&self, name: &str, volume: &StorageVol) -> Result<(), HypervisorError> {
+        if self.parsed_volume(volume)?.is_raw {
+            return Ok(());
+        }
+        Err(self.operation_failed(format!("volume {name} cannot be copied or expanded, because its content starts with the header of a disk image; create a file system on that disk, and store the image in a file there")))
     }
 
     pub(super) fn volume(&self, name: &str) -> Result<Option<VolumeInfo>, HypervisorError> {

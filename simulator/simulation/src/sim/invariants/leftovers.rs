@@ -26,6 +26,8 @@ pub(super) fn is_creation(call: &Call) -> bool {
         | Verb::DisownNetwork
         | Verb::AttachDisk
         | Verb::DetachDisk
+        | Verb::AttachVolume
+        | Verb::DetachVolume
         | Verb::AgentCommand
         | Verb::ShutdownDomain
         | Verb::SuspendDomain
@@ -41,6 +43,8 @@ pub(super) fn is_creation(call: &Call) -> bool {
         | Verb::Network
         | Verb::HasDirectory
         | Verb::FreeSpace
+        | Verb::GrowVolume
+        | Verb::Volumes
         | Verb::Volume => false,
     })
 }

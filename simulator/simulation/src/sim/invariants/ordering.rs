@@ -38,6 +38,8 @@ pub(crate) fn order_violation(call: &Call, contents: &Inventory) -> Option<Strin
         | Verb::DisownNetwork
         | Verb::AttachDisk
         | Verb::DetachDisk
+        | Verb::AttachVolume
+        | Verb::DetachVolume
         | Verb::AgentCommand
         | Verb::ShutdownDomain
         | Verb::SuspendDomain
@@ -53,6 +55,8 @@ pub(crate) fn order_violation(call: &Call, contents: &Inventory) -> Option<Strin
         | Verb::Network
         | Verb::HasDirectory
         | Verb::FreeSpace
+        | Verb::GrowVolume
+        | Verb::Volumes
         | Verb::Volume => None,
     }
 }

@@ -18,6 +18,8 @@ pub(crate) fn foreign_object(call: &Call, contents: &Inventory) -> Option<String
         | Verb::UndefineDomain
         | Verb::AttachDisk
         | Verb::DetachDisk
+        | Verb::AttachVolume
+        | Verb::DetachVolume
         | Verb::CreateSnapshot
         | Verb::CopyDisks
         | Verb::CommitSnapshot
@@ -43,6 +45,8 @@ pub(crate) fn foreign_object(call: &Call, contents: &Inventory) -> Option<String
         | Verb::Network
         | Verb::HasDirectory
         | Verb::FreeSpace
+        | Verb::GrowVolume
+        | Verb::Volumes
         | Verb::Volume => None,
     }
 }

@@ -97,6 +97,8 @@ impl InvariantChecker {
             | Verb::UploadVolume
             | Verb::AttachDisk
             | Verb::DetachDisk
+            | Verb::AttachVolume
+            | Verb::DetachVolume
             | Verb::AgentCommand
             | Verb::ShutdownDomain
             | Verb::SuspendDomain
@@ -111,6 +113,8 @@ impl InvariantChecker {
             | Verb::Network
             | Verb::HasDirectory
             | Verb::FreeSpace
+            | Verb::GrowVolume
+            | Verb::Volumes
             | Verb::Volume => None,
         }
     }

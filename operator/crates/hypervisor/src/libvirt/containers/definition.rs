@@ -51,7 +51,7 @@ impl Session {
     }
 
     /// Returns the path of a volume's file if a loop device can use it.
-    fn loop_file(&self, volume: &str) -> Result<String, HypervisorError> {
+    pub(super) fn loop_file(&self, volume: &str) -> Result<String, HypervisorError> {
         let path = self
             .find_copy(&self.storage_pool()?, volume)?
             .ok_or_else(|| self.not_found(format!("volume {volume}")))?

@@ -8,5 +8,6 @@ mod hotplug;
 mod local_terminal;
 mod power;
 mod snapshots;
+mod volumes;
 
 pub(super) use power::request_shutdown;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use virt::domain::Domain;
 use virt::storage_vol::StorageVol;
 
+use crate::libvirt::freeze::FrozenGuest;
 use crate::libvirt::session::Session;
 use crate::libvirt::xml::DomainXml;
 use crate::{HypervisorError, PowerState, VolumeFormat};
@@ -30,7 +31,7 @@ impl Session {
         if self.power(domain)? == PowerState::Off {
             return copy();
         }
-        let frozen = self.while_frozen(&[(name, domain)], MAX_FREEZE, copy);
+        let frozen = self.while_frozen(&[FrozenGuest { name, domain, only_disk: None }], MAX_FREEZE, copy);
         if frozen.is_err() {
             // The machine may have written to its disk during the copy.
             self.remove_copy(&pool, &snapshot)?;

@@ -10,7 +10,8 @@ use crate::DomainSpec;
 const INIT: &str = "/usr/lib/seedbed/container-init";
 /// Process 1 of a container machine with extra disks, which executes [`INIT`]. It is not in the guest image, so that
 /// images of earlier versions can have extra disks.
-const INIT_WITH_DISKS: &str = include_str!("../containers/init-with-disks.sh");
+const INIT_WITH_DISKS: &str =
+    concat!(include_str!("../containers/wrap-losetup.sh"), include_str!("../containers/init-with-disks.sh"));
 /// Directory in a container machine with the host's raw images, read-only.
 pub(crate) const IMAGES_DIR: &str = "/var/lib/seedbed/images";
 /// Environment variable that passes the number of processors to [`INIT`].
@@ -52,6 +53,29 @@ fn disk(disk: &ContainerDisk) -> Element {
         .child(Element::new("source").attribute("file", &disk.file))
         .child(Element::new("target").attribute("dev", &disk.device).attribute("bus", "virtio"))
         .child(Element::new("serial").text(&disk.serial))
+}
+
+/// Renders a domain that exists only to make libvirt create a loop device for the disk. It ends by itself after a minute.
+pub(crate) fn render_loop_helper(name: &str, source: &ContainerDisk) -> Result<String, XmlError> {
+    let os = Element::new("os")
+        .child(Element::new("type").text("exe"))
+        .child(Element::new("init").text("/bin/sleep"))
+        .child(Element::new("initarg").text(60));
+    let features = Element::new("features")
+        .child(Element::new("privnet"))
+        .child(Element::new("capabilities").attribute("policy", "deny"));
+    Element::new("domain")
+        .attribute("type", "lxc")
+        .child(Element::new("name").text(name))
+        .child(Element::new("memory").attribute("unit", "MiB").text(64))
+        .child(os)
+        .child(features)
+        .child(
+            Element::new("devices")
+                .child(disk(source))
+                .child(Element::new("console").attribute("type", "pty")),
+        )
+        .render()
 }
 
 /// Renders the program that is process 1, with its arguments.

@@ -4,11 +4,14 @@ use std::str::FromStr;
 
 use uuid::Uuid;
 
+use super::attachments::Attachments;
 use super::element::{Element, XmlError};
 use super::metadata::{listed_disks, metadata, owner_of};
 use super::virtiofs;
 use super::volume::format_name;
-use crate::{AttachedDisk, Boot, DiskSpec, DomainSpec, DomainType, NicSpec, Owner, VolumeFormat};
+use crate::{
+    AttachedDisk, AttachedVolume, Boot, DiskSpec, DomainSpec, DomainType, NicSpec, Owner, VolumeFormat,
+};
 
 /// Features of QEMU's emulated processor that slow a guest down: a fifth level of page tables, which every
 /// miss of the emulated TLB has to walk; string instructions, which are emulated byte by byte but which
@@ -18,6 +21,7 @@ const DISABLED_EMULATED_FEATURES: [&str; 5] = ["la57", "erms", "fsrm", "smap", "
 
 const APPARMOR: &str = "apparmor";
 
+const SCSI_CONTROLLER: &str = "virtio-scsi";
 const AGENT_CHANNEL: &str = "org.qemu.guest_agent.0";
 
 /// The parsed XML of a domain.
@@ -35,6 +39,8 @@ pub(crate) struct DomainXml {
     pub root_file: Option<String>,
     /// Serial and volume of each disk that is attached to a running container machine.
     pub hotplugged_disks: Vec<(String, String)>,
+    pub attachments: Attachments,
+    pub has_scsi_controller: bool,
     /// Number of free PCI Express ports for hot-plugged disks.
     pub free_ports: usize,
     /// Whether the definition tells libvirt not to confine QEMU with AppArmor.
@@ -176,7 +182,10 @@ fn os(boot: &Boot, paths: Option<&BootPaths>, driver: Driver) -> Element {
 fn devices(spec: &DomainSpec, pool: &str, driver: Driver) -> Element {
     let devices = Element::new("devices")
         .children(
-            spec.disks.iter().zip(b'a'..=b'z').map(|(item, letter)| disk(item, char::from(letter), pool)),
+            spec.disks
+                .iter()
+                .zip(b'a'..=b'z')
+                .map(|(item, letter)| disk(item, virtio(char::from(letter)), pool)),
         )
         .children(spec.nics.iter().map(nic));
     if driver == Driver::Test {
@@ -196,13 +205,14 @@ fn devices(spec: &DomainSpec, pool: &str, driver: Driver) -> Element {
                 .child(Element::new("backend").attribute("model", "builtin")),
         )
         .child(Element::new("controller").attribute("type", "usb").attribute("model", "none"))
+        .child(Element::new("controller").attribute("type", "scsi").attribute("model", SCSI_CONTROLLER))
         .child(Element::new("memballoon").attribute("model", "none"))
         .child(Element::new("video").child(Element::new("model").attribute("type", "none")))
 }
 
 /// Renders a disk. With the cache mode `writeback`, flushed data is on the host's disk. `none` requires a
 /// file system with `O_DIRECT`, and `unsafe` can damage a qcow2 file if QEMU is killed.
-fn disk(disk: &DiskSpec, letter: char, pool: &str) -> Element {
+fn disk(disk: &DiskSpec, target: Element, pool: &str) -> Element {
     let mut driver = Element::new("driver")
         .attribute("name", "qemu")
         .attribute("type", format_name(disk.format))
@@ -215,7 +225,7 @@ fn disk(disk: &DiskSpec, letter: char, pool: &str) -> Element {
         .attribute("device", "disk")
         .child(driver)
         .child(Element::new("source").attribute("pool", pool).attribute("volume", &disk.volume))
-        .child(Element::new("target").attribute("dev", format!("vd{letter}")).attribute("bus", "virtio"))
+        .child(target)
         .children(disk.read_only.then(|| Element::new("readonly")))
         .children(disk.serial.as_ref().map(|serial| Element::new("serial").text(serial)))
 }
@@ -233,7 +243,31 @@ pub(crate) fn render_hotplug_disk(
         read_only: true,
         serial: Some(attached.serial.clone()),
     };
-    disk(&spec, letter, pool).render()
+    disk(&spec, virtio(letter), pool).render()
+}
+
+fn virtio(letter: char) -> Element {
+    Element::new("target").attribute("dev", format!("vd{letter}")).attribute("bus", "virtio")
+}
+
+/// Renders the volume that is attached as `sd<letter>`. Without an address, libvirt would add a controller for every seven disks.
+pub(crate) fn render_scsi_disk(
+    attached: &AttachedVolume,
+    letter: char,
+    pool: &str,
+) -> Result<String, XmlError> {
+    let spec = DiskSpec {
+        volume: attached.volume.clone(),
+        format: VolumeFormat::Raw,
+        read_only: false,
+        serial: Some(attached.serial.clone()),
+    };
+    let target = Element::new("target").attribute("dev", format!("sd{letter}")).attribute("bus", "scsi");
+    let address = Element::new("address")
+        .attribute("type", "drive")
+        .attribute("controller", 0)
+        .attribute("target", ('a'..letter).count());
+    disk(&spec, target, pool).child(address).render()
 }
 
 /// Renders a snapshot of the first disk, whose overlay is the given file on the host. Excludes the other
@@ -300,6 +334,11 @@ pub(crate) fn parse_domain(xml: &str) -> Result<DomainXml, XmlError> {
         nics: nics(&root),
         root_file: root_file(&root),
         hotplugged_disks: listed_disks(&root),
+        attachments: Attachments::of(&root),
+        has_scsi_controller: root
+            .all("devices")
+            .flat_map(|devices| devices.all("controller"))
+            .any(|controller| controller.value("model") == Some(SCSI_CONTROLLER)),
         free_ports: free_ports(&root),
         without_apparmor: root.all("seclabel").any(|label| {
             label.value("type") == Some("none") && label.value("model").is_none_or(|model| model == APPARMOR)
@@ -485,6 +524,8 @@ mod tests {
                 nics: vec![NicXml { mac: "52:54:00:00:00:01".to_owned(), link_up: true }],
                 root_file: None,
                 hotplugged_disks: Vec::new(),
+                attachments: Attachments::default(),
+                has_scsi_controller: true,
                 free_ports: 0,
                 without_apparmor: false,
             }
@@ -566,7 +607,9 @@ mod tests {
 
     #[test]
     fn extra_disk_is_not_hotplugged() {
-        let xml = disk(&disk_spec("extra", VolumeFormat::Raw, Some("data")), 'c', "images").render().unwrap();
+        let xml = disk(&disk_spec("extra", VolumeFormat::Raw, Some("data")), virtio('c'), "images")
+            .render()
+            .unwrap();
         assert!(xml.contains("<serial>data</serial>") && !xml.contains("readonly"), "{xml}");
         let extra = DiskXml { serial: Some("data".to_owned()), ..disk_xml("vdc") };
         assert!(!extra.is_hotplugged());

@@ -1,5 +1,6 @@
 //! Renders and parses libvirt's XML, without any I/O.
 
+mod attachments;
 mod container;
 mod domain;
 mod element;
@@ -10,10 +11,13 @@ mod size;
 mod virtiofs;
 mod volume;
 
-pub(crate) use container::{ContainerDisk, ContainerSources, IMAGES_DIR, render_container};
+pub(crate) use attachments::{Attachments, VOLUMES_NAMESPACE};
+pub(crate) use container::{
+    ContainerDisk, ContainerSources, IMAGES_DIR, render_container, render_loop_helper,
+};
 pub(crate) use domain::{
     BootPaths, DiskXml, DomainXml, Driver, PoolVolumes, has_apparmor, next_disk_letter, parse_domain,
-    render_domain, render_hotplug_disk, render_nic, render_snapshot, snapshot_domain_xml,
+    render_domain, render_hotplug_disk, render_nic, render_scsi_disk, render_snapshot, snapshot_domain_xml,
 };
 pub(crate) use element::XmlError;
 pub(crate) use metadata::{
