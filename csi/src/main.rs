@@ -1,0 +1,47 @@
+//! The node plugin of the add-on `seedbed-csi`. It formats, mounts and grows the volumes that the operator has attached to its node,
+//! and has no credentials for the host or for Kubernetes.
+
+mod device;
+mod file_system;
+mod messages;
+mod mounts;
+mod node;
+mod process;
+mod server;
+mod share;
+
+use std::process::ExitCode;
+
+use tokio::signal::unix::{SignalKind, signal};
+use tonic::Status;
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    tracing_subscriber::fmt().with_ansi(false).with_target(false).init();
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let result = match arguments.as_slice() {
+        [command, node, kubelet] if command == "node" => {
+            until_terminated(server::serve(node, kubelet.as_ref())).await
+        }
+        [command, volume] if command == "share" => until_terminated(share::serve(volume.clone())).await,
+        _ => Err(Status::invalid_argument(
+            "usage: seedbed-csi node NODE KUBELET_DIRECTORY | share VOLUME; the add-on seedbed-csi runs this binary in a cluster",
+        )),
+    };
+    result.map_or_else(
+        |error| {
+            tracing::error!("{}", error.message());
+            ExitCode::FAILURE
+        },
+        |()| ExitCode::SUCCESS,
+    )
+}
+
+/// Process 1 of a container ignores SIGTERM unless it handles it. Calls that have begun are finished before the process exits.
+async fn until_terminated(work: impl Future<Output = Result<(), Status>>) -> Result<(), Status> {
+    let mut terminated = signal(SignalKind::terminate())?;
+    tokio::select! {
+        result = work => result,
+        _ = terminated.recv() => Ok(()),
+    }
+}
