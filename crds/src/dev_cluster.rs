@@ -16,7 +16,7 @@ use crate::common::{
 use crate::containerd::Containerd;
 use crate::dev_cluster_rules::{self as rules, HAS_RECORD, NOT_INITIALIZED, same, same_mounts};
 use crate::hibernation::{ClusterPowerState, Hibernation, HibernationStatus};
-use crate::labels::node_labels;
+use crate::labels::{node_labels, zones};
 use crate::settings::ClusterSettings;
 use crate::upgrade_checks::preserve_unknown_fields;
 use crate::{
@@ -269,6 +269,11 @@ pub struct ControlPlane {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "node_labels")]
     pub node_labels: BTreeMap<String, String>,
+    /// The zones over which new machines are spread, such as `[a, b, c]`. A node has its zone in the label
+    /// `topology.kubernetes.io/zone`. Existing machines keep their zones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "zones")]
+    pub zones: Vec<String>,
     /// Taints of the control plane's nodes. If unset, kubeadm's taint keeps workloads away.
     /// An empty list means no taints.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -288,6 +293,7 @@ impl Default for ControlPlane {
             local_volume_policy: LocalVolumePolicy::default(),
             machine: MachineResources::default(),
             node_labels: BTreeMap::new(),
+            zones: Vec::new(),
             node_taints: None,
             files: Vec::new(),
         }

@@ -43,6 +43,8 @@ const SPEC_IS_FIXED: &str = "self.spec.clusterRef == oldSelf.spec.clusterRef && 
     printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "A message that explains the state and what to do."),
     validation = Rule::new("!self.metadata.name.contains('.') && size(self.metadata.name) <= 63").message("a DevMachine's name must have at most 63 characters and no dots, because it is the hostname of the node"),
     validation = Rule::new(SPEC_IS_FIXED).message("only powerState and network in the spec of a DevMachine can be changed: for the other fields, change its NodePool or DevCluster"),
+    validation = Rule::new("!has(self.spec.zone) || has(oldSelf.spec.zone)").message("spec.zone of a DevMachine cannot be added: change the zones of its NodePool"),
+    validation = Rule::new("!has(oldSelf.spec.zone) || has(self.spec.zone) && self.spec.zone == oldSelf.spec.zone").message("spec.zone of a DevMachine cannot be changed: change the zones of its NodePool"),
     validation = Rule::new("!has(self.spec.source) || has(oldSelf.spec.source)").message("spec.source of a DevMachine cannot be added: create a ClusterRestore"),
     validation = Rule::new("!has(oldSelf.spec.source) || has(self.spec.source) && self.spec.source == oldSelf.spec.source").message("spec.source of a DevMachine cannot be changed: create a ClusterRestore")
 )]
@@ -57,6 +59,10 @@ pub struct DevMachineSpec {
     pub host_ref: LocalReference,
     /// The role of the machine in its cluster.
     pub role: MachineRole,
+    /// The zone of the machine. Absent if its `NodePool` or the control plane had no `zones` when it was created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub zone: Option<String>,
     /// The Kubernetes version with which the machine is created.
     #[schemars(length(max = 20), regex(pattern = r"^v1\.[0-9]{1,3}\.[0-9]{1,3}$"))]
     pub version: String,
@@ -322,8 +328,12 @@ mod tests {
         let schema = schemars::schema_for!(DevMachineSpec);
         for field in schema.get("properties").and_then(|fields| fields.as_object()).unwrap().keys() {
             let is_fixed = SPEC_IS_FIXED.contains(&format!("self.spec.{field} == oldSelf.spec.{field}"));
-            // `source` has rules of its own.
-            assert_eq!(is_fixed, !["powerState", "network", "source"].contains(&field.as_str()), "{field}");
+            // `source` and `zone` have rules of their own.
+            assert_eq!(
+                is_fixed,
+                !["powerState", "network", "source", "zone"].contains(&field.as_str()),
+                "{field}"
+            );
         }
     }
 }

@@ -16,6 +16,16 @@ pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
+/// Returns the schema of a list of zones. Each becomes the value of a label.
+pub(crate) fn zones(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "array",
+        "maxItems": 26,
+        "x-kubernetes-list-type": "set",
+        "items": {"type": "string", "minLength": 1, "maxLength": 63, "pattern": VALUE},
+    })
+}
+
 /// Returns the schema of a node's labels.
 pub(crate) fn node_labels(_: &mut SchemaGenerator) -> Schema {
     json_schema!({

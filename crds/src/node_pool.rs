@@ -11,7 +11,7 @@ use crate::cluster_snapshot::PoolSource;
 use crate::common::{
     KubeadmSettings, LocalReference, LocalVolumePolicy, MachineResources, NodeFile, NodeTaint,
 };
-use crate::labels::node_labels;
+use crate::labels::{node_labels, zones};
 
 /// A group of identical workers of one `DevCluster`.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
@@ -65,6 +65,11 @@ pub struct NodePoolSpec {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "node_labels")]
     pub node_labels: BTreeMap<String, String>,
+    /// The zones over which the machines are spread, such as `[a, b, c]`. A node has its zone in the label
+    /// `topology.kubernetes.io/zone`. A machine keeps its zone, and is replaced if it is in none of these.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "zones")]
+    pub zones: Vec<String>,
     /// Taints with which the nodes register. A change replaces the machines.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]

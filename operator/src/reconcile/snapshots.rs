@@ -188,6 +188,7 @@ impl Source {
             power_state: DesiredPowerState::default(),
             network: NetworkConnection::default(),
             role: member.spec.role,
+            zone: member.spec.zone.clone(),
             version: member.spec.version.clone(),
             release_ref: member.spec.release_ref.clone(),
             machine: member.spec.machine.clone(),

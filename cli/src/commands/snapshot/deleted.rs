@@ -107,6 +107,7 @@ fn manifests(contents: &Contents) -> Vec<Value> {
         local_volume_policy: _,
         machine: _,
         node_labels: _,
+        zones: _,
         node_taints: _,
         files: _,
     } = control_plane;
@@ -128,6 +129,7 @@ pub(super) fn pool(name: &str, spec: &NodePoolSpec) -> NodePool {
         replicas: _,
         machine: _,
         node_labels: _,
+        zones: _,
         node_taints: _,
         kubeadm: _,
         files: _,

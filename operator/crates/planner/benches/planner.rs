@@ -92,6 +92,7 @@ fn pools(c: &mut Criterion) {
     for count in [3_u32, 50] {
         let machines: Vec<PoolMachine> = (0..count)
             .map(|index| PoolMachine {
+                zone: None,
                 name: format!("demo-workers-{index}"),
                 index: Some(index),
                 up_to_date: index % 2 == 0,

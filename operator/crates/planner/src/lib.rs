@@ -39,6 +39,7 @@ pub mod schedule;
 pub mod settings;
 pub mod snapshot;
 pub mod upgrade;
+pub mod zones;
 
 use effect::Effect;
 pub use observed::{Cause, Observed};

@@ -26,6 +26,7 @@ pub struct PoolMachine {
     pub name: String,
     /// The index in the machine's name, or `None` if the name does not start with the pool's.
     pub index: Option<u32>,
+    pub zone: Option<String>,
     /// Whether the machine can get the current template without being replaced.
     pub up_to_date: bool,
     /// Whether the machine must not be deleted, because it holds volumes or might do so.
@@ -99,6 +100,8 @@ pub(crate) fn resolve(value: &IntOrPercent, of: u32, up: bool) -> u32 {
 pub struct PoolPlan {
     /// The indices of the machines to create.
     pub create: Vec<u32>,
+    /// The zones of those machines, in the same order.
+    pub zones: Vec<String>,
     pub delete: Vec<String>,
     /// The names of the machines that get the pool's processors and memory now.
     pub resize: Vec<String>,
@@ -109,6 +112,24 @@ pub struct PoolPlan {
 }
 
 impl PoolPlan {
+    /// Chooses the zones of the machines to create.
+    #[must_use]
+    pub fn spread(mut self, zones: &[String], machines: &[PoolMachine]) -> Self {
+        let zones_of = |stays: bool| -> Vec<&str> {
+            let is_meant = |m: &&PoolMachine| {
+                stays == (m.deletion == DeletionProgress::NotStarted && (m.up_to_date || m.protected))
+            };
+            machines.iter().filter(is_meant).filter_map(|m| m.zone.as_deref()).collect()
+        };
+        let (mut staying, leaving) = (zones_of(true), zones_of(false));
+        for _ in &self.create {
+            let zone = crate::zones::choose(zones, &staying, &leaving);
+            staying.extend(zone);
+            self.zones.extend(zone.map(str::to_owned));
+        }
+        self
+    }
+
     /// Returns true if there are machines to create, to resize or to delete.
     pub fn has_changes(&self) -> bool {
         !self.create.is_empty() || !self.delete.is_empty() || !self.resize.is_empty()
@@ -144,7 +165,7 @@ pub fn decide(
     let mut delete: Vec<String> = unconfirmed.map(|m| m.name.clone()).collect();
 
     let mut candidates = outdated;
-    candidates.sort_by_key(|m| (m.ready, std::cmp::Reverse(m.index)));
+    candidates.sort_by_key(|m| (m.ready, expendability(m, &remaining)));
     for machine in candidates {
         // Delete an outdated machine if there are too many machines, or if the strategy allows one to be
         // unavailable.
@@ -165,7 +186,7 @@ pub fn decide(
 
     let too_many = current.len().saturating_sub(replicas as usize);
     let mut candidates = current;
-    candidates.sort_by_key(|m| (m.protected, m.up_to_date, m.ready, std::cmp::Reverse(m.index)));
+    candidates.sort_by_key(|m| (m.protected, m.up_to_date, m.ready, expendability(m, &remaining)));
     let mut kept = Vec::new();
     for (position, machine) in candidates.into_iter().enumerate() {
         if position < too_many || !machine.up_to_date {
@@ -174,7 +195,16 @@ pub fn decide(
     }
     // One kind of change at a time, because each counts the Ready machines for itself.
     let resize = if delete.is_empty() { to_resize(strategy, &remaining) } else { Vec::new() };
-    PoolPlan { create, delete, resize, kept, blocked_by_upgrade: None }
+    PoolPlan { create, zones: Vec::new(), delete, resize, kept, blocked_by_upgrade: None }
+}
+
+/// Orders machines for their deletion: first those whose zone keeps the most other machines, and then by the highest index.
+fn expendability(machine: &PoolMachine, all: &[&PoolMachine]) -> impl Ord + use<> {
+    let order = |m: &PoolMachine| (!m.up_to_date, m.index);
+    let outlasts = |other: &&&PoolMachine| {
+        other.zone.is_some() && other.zone == machine.zone && order(other) < order(machine)
+    };
+    std::cmp::Reverse((all.iter().filter(outlasts).count(), machine.index))
 }
 
 /// Returns the machines that get the pool's size now. A restart has no surge, so at least one machine has to be unavailable. A
@@ -205,6 +235,7 @@ mod tests {
         PoolMachine {
             name: format!("w-{index}"),
             index: Some(index),
+            zone: None,
             up_to_date,
             protected: false,
             size: Size::Current,
@@ -219,6 +250,40 @@ mod tests {
     }
 
     const SURGE_ONE: Rollout = Rollout { max_surge: 1, max_unavailable: 0 };
+
+    fn in_zones(zones: &str, up_to_date: bool) -> Vec<PoolMachine> {
+        (0..)
+            .zip(zones.chars())
+            .map(|(index, zone)| PoolMachine { zone: Some(zone.into()), ..machine(index, up_to_date, true) })
+            .collect()
+    }
+
+    #[test]
+    fn scaling_keeps_zones_balanced() {
+        let (zones, machines) = (["a", "b", "c"].map(String::from), in_zones("aab", true));
+        assert_eq!(decide(6, SURGE_ONE, &machines).spread(&zones, &machines).zones, ["c", "b", "c"]);
+        assert_eq!(decide(2, SURGE_ONE, &machines).delete, ["w-1"]);
+    }
+
+    #[test]
+    fn rollout_leaves_no_zone_without_a_node() {
+        let (zones, mut machines) = (["a", "b", "c"].map(String::from), in_zones("bc", false));
+        for _ in 0..4 {
+            let plan = decide(2, SURGE_ONE, &machines).spread(&zones, &machines);
+            machines.retain(|m| !plan.delete.contains(&m.name));
+            machines.extend(
+                plan.create
+                    .iter()
+                    .zip(plan.zones)
+                    .map(|(index, zone)| PoolMachine { zone: Some(zone), ..machine(*index, true, true) }),
+            );
+            assert_eq!(
+                machines.iter().filter_map(|m| m.zone.as_deref()).collect::<BTreeSet<_>>(),
+                ["b", "c"].into()
+            );
+        }
+        assert!(machines.iter().all(|m| m.up_to_date));
+    }
 
     #[test]
     fn new_pool_creates_all_machines_at_once() {

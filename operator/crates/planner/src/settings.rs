@@ -57,6 +57,7 @@ pub fn desired(
         files: _,
         // Changes of these need no upgrade.
         node_labels: _,
+        zones: _,
         replicas: _,
         recover_from: _,
         local_volume_policy: _,

@@ -12,7 +12,7 @@ use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::Effect;
 use seedbed_planner::control_plane::Change;
 use seedbed_planner::machine_template::{self, Template};
-use seedbed_planner::names;
+use seedbed_planner::{names, zones};
 
 use super::addons::ObservedAddons;
 use super::scope::ClusterScope;
@@ -174,11 +174,20 @@ async fn create_control_plane(
         // `releaseRef` belongs to the version that an upgrade has yet to install.
         (template.version, template.release_ref) = (version.to_owned(), None);
     }
+    let zones_of = |is_leaving: bool| -> Vec<&str> {
+        let machines = scope.control_planes().into_iter();
+        machines
+            .filter(|m| m.metadata.deletion_timestamp.is_some() == is_leaving)
+            .filter_map(|m| m.spec.zone.as_deref())
+            .collect()
+    };
     let spec = DevMachineSpec {
         cluster_ref: LocalReference { name: metadata::name(cluster) },
         pool_ref: None,
         host_ref: host_ref(cluster),
         role: MachineRole::ControlPlane,
+        zone: zones::choose(&cluster.spec.control_plane.zones, &zones_of(false), &zones_of(true))
+            .map(str::to_owned),
         version: version.to_owned(),
         release_ref: ctx.caches.release_ref(cluster, version),
         source: None,

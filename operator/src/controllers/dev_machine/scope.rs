@@ -199,10 +199,13 @@ impl MachineScope {
 
     /// Returns the labels and the pod CIDR that the node should have.
     pub fn node_settings(&self) -> NodeSettings {
-        let labels = match self.machine.spec.role {
+        let mut labels = match self.machine.spec.role {
             MachineRole::ControlPlane => self.cluster.spec.control_plane.node_labels.clone(),
             MachineRole::Worker => self.pool.as_ref().map(|p| p.spec.node_labels.clone()).unwrap_or_default(),
         };
+        labels.extend(
+            self.machine.spec.zone.clone().map(|zone| (seedbed_planner::zones::LABEL.to_owned(), zone)),
+        );
         let pod_cidr = self.stored.as_ref().zip(self.allocation()).and_then(|(stored, allocation)| {
             self.config.bridge(stored.allocations.node_cidr).ok().flatten()?.pod_cidr_of(allocation.ip).ok()
         });

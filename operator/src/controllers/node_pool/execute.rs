@@ -47,12 +47,13 @@ impl Reconciler {
         };
         let hash = machine_template::worker_hash(&cluster.spec, &pool.spec, &version, template.contents);
         let release = ctx.caches.release_ref(cluster, &version);
-        for index in &plan.create {
+        for (position, index) in plan.create.iter().enumerate() {
             let spec = DevMachineSpec {
                 cluster_ref: LocalReference { name: metadata::name(cluster) },
                 pool_ref: Some(LocalReference { name: metadata::name(pool) }),
                 host_ref: host_ref(cluster),
                 role: MachineRole::Worker,
+                zone: plan.zones.get(position).cloned(),
                 version: version.clone(),
                 release_ref: release.clone(),
                 source: None,

@@ -34,6 +34,7 @@ impl Reconciler {
             .map(|m| PoolMachine {
                 name: m.name_any(),
                 index: names::machine_index(&m.name_any(), &name),
+                zone: m.spec.zone.clone(),
                 // No machine is replaced during an upgrade.
                 up_to_date: active_upgrade.is_some() || scope.is_up_to_date(cluster, m),
                 protected: scope.protection(m).is_some(),
@@ -64,7 +65,7 @@ impl Reconciler {
             plan.create.clear();
             plan.resize.clear();
         }
-        Ok(plan)
+        Ok(plan.spread(&pool.spec.zones, &machines))
     }
 }
 

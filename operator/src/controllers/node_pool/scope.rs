@@ -57,6 +57,7 @@ impl PoolScope {
                 == machine.spec.template_hash
         };
         self.template(cluster).is_none_or(matches)
+            && seedbed_planner::zones::allows(&self.pool.spec.zones, machine.spec.zone.as_ref())
             && !machine::awaits_replacement(machine)
             && !self.skewed.contains(&metadata::uid(machine))
     }

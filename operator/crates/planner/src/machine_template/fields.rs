@@ -85,6 +85,8 @@ impl<'a> Fields<'a> {
             files: _,
             // The operator updates the labels of running nodes.
             node_labels: _,
+            // A further zone must not replace the machines in the others.
+            zones: _,
             // These say which machines exist.
             replicas: _,
             recover_from: _,
@@ -120,6 +122,8 @@ impl<'a> Fields<'a> {
             files: _,
             // The operator updates the labels of running nodes.
             node_labels: _,
+            // A further zone must not replace the machines in the others.
+            zones: _,
             // These say which machines exist, and where their disks come from.
             cluster_ref: _,
             source: _,

@@ -73,6 +73,7 @@ impl CloneOptions {
             replicas: _,
             local_volume_policy: _,
             node_labels: _,
+            zones: _,
             node_taints: _,
             files: _,
         } = control_plane;
@@ -102,6 +103,7 @@ impl CloneOptions {
             machine,
             replicas: _,
             node_labels: _,
+            zones: _,
             node_taints: _,
             kubeadm: _,
             files: _,

@@ -229,6 +229,7 @@ impl Contents {
             // The operator applies these afterwards.
             replicas: _,
             node_labels: _,
+            zones: _,
             node_taints: _,
             files: _,
             // These say what the operator does with the machines.
