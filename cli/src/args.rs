@@ -14,6 +14,7 @@ mod run;
 mod snapshots;
 mod team;
 mod template;
+mod zones;
 
 use std::{ffi::OsString, path::PathBuf};
 
@@ -37,6 +38,7 @@ pub(crate) use self::run::RunArgs;
 pub(crate) use self::snapshots::{CloneArgs, SnapshotCommand};
 pub(crate) use self::team::{GitOpsCommand, HostCommand, ListFormat, ReleaseCommand, SetupArgs, branch_name};
 pub(crate) use self::template::TemplateArgs;
+pub(crate) use self::zones::ZoneCommand;
 
 /// The heading of the flags that all commands have.
 const GLOBAL: &str = "Global options";
@@ -132,6 +134,7 @@ impl Cli {
             | Command::Cluster(_)
             | Command::Pool(_)
             | Command::Node(_)
+            | Command::Zone(_)
             | Command::Upgrade(_)
             | Command::SupportBundle { .. }
             | Command::Status => None,
@@ -236,6 +239,9 @@ pub(crate) enum Command {
     /// Open a shell on a node, read its logs, or simulate a node failure.
     #[command(subcommand)]
     Node(NodeCommand),
+    /// Simulate the failure of all nodes in a zone.
+    #[command(subcommand)]
+    Zone(ZoneCommand),
     /// Load your own container images onto the nodes.
     #[command(subcommand)]
     Image(ImageCommand),

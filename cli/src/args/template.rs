@@ -31,6 +31,9 @@ pub(crate) struct TemplateArgs {
     /// The number of control plane nodes: 1, 3 or 5. Default: 1.
     #[arg(long, visible_alias = "servers", short_alias = 's', value_name = "COUNT")]
     pub(crate) control_planes: Option<u8>,
+    /// Spread the nodes over this number of zones, which are named a, b, c and so on. By default, nodes have no zone.
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=26))]
+    pub(crate) zones: Option<u8>,
     /// The CNI plugin that provides the pod network. Default: bridge.
     #[arg(long, ignore_case = true)]
     pub(crate) cni: Option<Cni>,

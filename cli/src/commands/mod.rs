@@ -72,9 +72,10 @@ pub(crate) async fn run(cli: &Cli, console: &Console) -> Result<ExitCode, Error>
                 .await?;
         }
         Command::Snapshot(command) => {
-            snapshot::snapshot(&seed().await?, command, console).await?;
+            Box::pin(snapshot::snapshot(&seed().await?, command, console)).await?;
         }
         Command::Node(command) => return node::node(&seed().await?, command, console).await,
+        Command::Zone(command) => node::zone(&seed().await?, command, console).await?,
         Command::Image(command) => image::image(&instance, command, console).await?,
         Command::Addon(AddonCommand::Load { names }) => addon::load(&instance, names, console).await?,
         Command::Gitops(GitOpsCommand::Init { dir, url }) => gitops::init(dir, url.as_deref(), console)?,

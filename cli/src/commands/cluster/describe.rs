@@ -178,7 +178,11 @@ fn machine(machine: &DevMachine) -> Tree<String> {
         "",
         machine,
         status.phase,
-        &[status.node.and_then(|node| node.kubelet_version), address.map(|found| found.address)],
+        &[
+            status.node.and_then(|node| node.kubelet_version),
+            address.map(|found| found.address),
+            machine.spec.zone.as_ref().map(|zone| format!("zone {zone}")),
+        ],
     )
 }
 

@@ -154,6 +154,11 @@ fn apply_flags(mut blueprint: Blueprint, args: &TemplateArgs) -> Result<Blueprin
             push(&mut machines["machine"]["mounts"], mount.clone());
         }
     }
+    if let Some(count) = args.zones {
+        for machines in blueprint.pools.iter_mut().chain([&mut spec["controlPlane"]]) {
+            machines["zones"] = ('a'..='z').take(count.into()).map(String::from).collect();
+        }
+    }
     let sizes = [("cpus", json!(args.cpus)), ("memory", json!(args.memory)), ("disk", json!(args.disk))];
     for (field, size) in sizes.into_iter().filter(|(_, size)| !size.is_null()) {
         for machines in blueprint.pools.iter_mut().chain([&mut spec["controlPlane"]]) {
@@ -203,6 +208,15 @@ mod tests {
             "addons": [{"name": "b"}], "ports": [{"hostPort": 80, "port": 81}], "cni": {"type": "Flannel"}, "controlPlane": {"machine": machine},
         });
         assert_eq!(found.spec, expected);
+    }
+
+    #[test]
+    fn all_nodes_get_the_zones() {
+        let found = with(Blueprint::default(), "dev --workers 2 --zones 3").unwrap();
+        assert_eq!(
+            [&found.pools[0]["zones"], &found.spec["controlPlane"]["zones"]],
+            [&json!(["a", "b", "c"]); 2]
+        );
     }
 
     #[test]

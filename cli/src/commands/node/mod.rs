@@ -1,12 +1,13 @@
-//! The command `node`.
+//! The commands `node` and `zone`.
 
 mod access;
 mod pod;
 mod power;
+mod zone;
 
 use std::process::ExitCode;
 
-pub(super) use self::access::Node;
+pub(super) use self::{access::Node, zone::zone};
 use crate::{
     args::{LogsArgs, NodeCommand},
     console::Console,
