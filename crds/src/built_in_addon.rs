@@ -24,13 +24,17 @@ pub enum BuiltInAddon {
     MetalLb,
     /// Provides metrics for `kubectl top` and autoscalers.
     MetricsServer,
+    /// Provides volumes that the host stores and attaches.
+    Csi,
+    /// Implements `VolumeSnapshots`.
+    SnapshotController,
     /// Serves Ingresses and Gateway routes.
     Traefik,
 }
 
 impl BuiltInAddon {
     /// All add-ons, in the order of their names.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 12] = [
         Self::Acme,
         Self::CertManager,
         Self::Cilium,
@@ -40,6 +44,8 @@ impl BuiltInAddon {
         Self::Longhorn,
         Self::MetalLb,
         Self::MetricsServer,
+        Self::Csi,
+        Self::SnapshotController,
         Self::Traefik,
     ];
 
@@ -64,6 +70,8 @@ impl BuiltInAddon {
             Self::Longhorn => "longhorn",
             Self::MetalLb => "metallb",
             Self::MetricsServer => "metrics-server",
+            Self::Csi => "seedbed-csi",
+            Self::SnapshotController => "snapshot-controller",
             Self::Traefik => "traefik",
         }
     }
@@ -80,6 +88,8 @@ impl BuiltInAddon {
             | Self::LocalPathProvisioner
             | Self::MetalLb
             | Self::MetricsServer
+            | Self::Csi
+            | Self::SnapshotController
             | Self::Traefik => true,
         }
     }

@@ -79,6 +79,9 @@ conditions! {
     ADDONS_READY = "AddonsReady" on [DevCluster],
     /// The cluster has the controllers and add-ons that its objects need. `False` if, for example, an Ingress has no ingress controller.
     WORKLOADS_SUPPORTED = "WorkloadsSupported" on [DevCluster],
+    /// The operator can create, attach, expand and copy the volumes that the cluster requests. Only a cluster with the add-on
+    /// `seedbed-csi` has the condition, and `Ready` does not depend on it.
+    VOLUMES_READY = "VolumesReady" on [DevCluster],
     /// The API server can verify the tokens of all issuers in `spec.apiServer.oidc`. Only a cluster with such issuers has the
     /// condition, and `Ready` does not depend on it.
     OIDC_READY = "OIDCReady" on [DevCluster],
@@ -308,6 +311,8 @@ reasons! {
     PluginEnforces => "Nothing to do.",
     /// The cluster has objects that cannot work, for example because a controller or an add-on is missing.
     WorkloadsNotSupported => "Follow the advice that the message has for each object. `kubectl seedbed check` lists all of them at once.",
+    /// A volume of the add-on `seedbed-csi` cannot be created, attached, expanded, copied or deleted.
+    VolumeOperationFailed => "Follow the advice that the message has for each object. The operator retries automatically.",
     /// The API server cannot fetch the signing keys of an OIDC issuer, so it rejects the issuer's tokens.
     IssuerUnavailable => "Start the issuer, or correct its entry in spec.apiServer.oidc. The API server retries automatically.",
     /// The user installed the CNI plugin, so it is unknown whether it enforces network policies.

@@ -19,6 +19,7 @@ use crate::hibernation::{ClusterPowerState, Hibernation, HibernationStatus};
 use crate::labels::{node_labels, zones};
 use crate::settings::ClusterSettings;
 use crate::upgrade_checks::preserve_unknown_fields;
+use crate::volumes::VolumeStatus;
 use crate::{
     Addon, Approval, ClusterSource, HostAlias, LabelSelector, MachineHealthCheck, NodePoolSpec, Peer,
     PublishedPort, cidr, lifetime,
@@ -566,6 +567,9 @@ pub struct DevClusterStatus {
     /// The name of the Secret that contains an administrator's kubeconfig, under the key `value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubeconfig_secret: Option<String>,
+    /// The volumes and volume snapshots of the add-on `seedbed-csi`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<VolumeStatus>,
 }
 
 /// A machine of the control plane.
@@ -645,7 +649,9 @@ mod tests {
         for (prefix, fields) in [("", control_plane), ("machine.", &control_plane["machine"]["properties"])] {
             for field in fields.as_object().unwrap().keys() {
                 // The fields of the machine are compared one by one, and the others can change.
-                if ["machine", "replicas", "recoverFrom", "localVolumePolicy"].contains(&field.as_str()) {
+                if ["machine", "replicas", "recoverFrom", "localVolumePolicy", "zones"]
+                    .contains(&field.as_str())
+                {
                     continue;
                 }
                 let compared = format!("oldSelf.spec.controlPlane.{prefix}{field}");

@@ -117,6 +117,10 @@ pub struct HypervisorHostSpec {
     /// not stop existing machines. If unset, there is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_per_namespace: Option<Quantity>,
+    /// The total size of the volumes and volume snapshots that one cluster can create with the add-on `seedbed-csi`, as a
+    /// quantity. Lowering the limit does not affect existing volumes. If unset, the limit is 500Gi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_per_cluster: Option<Quantity>,
     /// A label selector for the namespaces that can create clusters on this host. Existing clusters are not affected.
     /// If unset, all namespaces can.
     #[serde(default, skip_serializing_if = "Option::is_none")]

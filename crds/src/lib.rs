@@ -42,6 +42,7 @@ pub mod quantity;
 mod settings;
 mod upgrade_checks;
 mod version;
+mod volumes;
 
 pub use addon::Addon;
 pub use api_server::{AdmissionPlugins, ApiServer, Audit, EncryptionAtRest, OidcIssuer};
@@ -108,6 +109,7 @@ pub use upgrade_checks::{
     RequestCounts, ServiceTarget, SoakBaseline, UpgradeCheck,
 };
 pub use version::Version;
+pub use volumes::VolumeStatus;
 
 /// Returns all custom resource definitions, as they are installed.
 pub fn crds() -> Vec<CustomResourceDefinition> {

@@ -38,6 +38,7 @@ pub struct ClusterCache {
     hasher: RandomState,
     recently_connected: TtlCache<()>,
     triggers: Broadcaster<ClusterKey>,
+    storage_triggers: Broadcaster<ClusterKey>,
 }
 
 struct Connected {
@@ -71,6 +72,7 @@ impl ClusterCache {
             hasher: RandomState::new(),
             recently_connected: TtlCache::with_ttl(RECONNECT_DELAY),
             triggers: Broadcaster::default(),
+            storage_triggers: Broadcaster::default(),
         }
     }
 
@@ -89,6 +91,7 @@ impl ClusterCache {
             resync: resync.clone(),
             clock: self.clock.clone(),
             triggers: self.triggers.clone(),
+            storage_triggers: self.storage_triggers.clone(),
         };
         let (name, now) = (key.to_string(), self.clock.elapsed());
         let is_repeated = self.recently_connected.get(&name, now).is_some();
@@ -147,6 +150,10 @@ impl ChildClusters for ClusterCache {
 
     fn triggers(&self) -> BoxStream<'static, ClusterKey> {
         self.triggers.subscribe().boxed()
+    }
+
+    fn storage_triggers(&self) -> BoxStream<'static, ClusterKey> {
+        self.storage_triggers.subscribe().boxed()
     }
 }
 

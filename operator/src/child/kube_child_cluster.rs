@@ -27,9 +27,10 @@ use crate::child::watch::WatchState;
 use crate::child::{
     ApiServerVersion, ArgoCdToken, CachedState, CheckJobStatus, ChildCluster, ChildClusterError,
     ClusterCredentials, ClusterKey, EvictionResult, ExistingAddonJob, IngressCertificate, IssuerProblem,
-    JobRef, JobRequest, NodeSettings, PodProblem, PodRef, ServingRequest, addons, api_server_version,
-    argocd_account, checks, ingress_certificate, inspection, issuers, jobs, network_plugin, node_requests,
-    pod_problems, pod_readiness, pod_states, pods, serving_certificates, token, workloads,
+    JobRef, JobRequest, NodeSettings, PodProblem, PodRef, ServingRequest, StorageClient, addons,
+    api_server_version, argocd_account, checks, ingress_certificate, inspection, issuers, jobs,
+    network_plugin, node_requests, pod_problems, pod_readiness, pod_states, pods, serving_certificates,
+    token, workloads,
 };
 use crate::kube_ext::client::{self, Connection};
 
@@ -77,7 +78,12 @@ impl ChildCluster for KubeChildCluster {
     }
 
     fn watch_releases(&self) {
-        self.state().releases.start();
+        self.state().releases.demand.start();
+    }
+
+    fn storage(&self) -> StorageClient {
+        self.state().storage.start();
+        StorageClient { cluster: self.key.clone(), client: self.connection.client() }
     }
 
     fn cached_node(&self, name: &str) -> Observed<Option<Node>> {
@@ -269,6 +275,9 @@ impl ChildCluster for KubeChildCluster {
     }
 
     async fn delete_node(&self, name: &str, uid: &str) -> Result<(), ChildClusterError> {
+        if self.state().storage.is_needed {
+            self.storage().release_volumes(name, uid).await?;
+        }
         node_requests::delete(&self.connection.client(), &self.key, name, uid).await
     }
 

@@ -27,6 +27,7 @@ mod pod_states;
 mod pods;
 mod scrape;
 mod serving_certificates;
+mod storage;
 mod token;
 mod watch;
 mod workloads;
@@ -65,6 +66,7 @@ pub use crate::child::pod_problems::PodProblem;
 pub use crate::child::pods::{EvictionResult, PodRef};
 pub use crate::child::scrape::{KUBELET_PORT, ScrapeRequest, scrape};
 pub use crate::child::serving_certificates::ServingRequest;
+pub use crate::child::storage::StorageClient;
 
 /// Access to all child clusters.
 pub trait ChildClusters: Send + Sync + 'static {
@@ -89,6 +91,9 @@ pub trait ChildClusters: Send + Sync + 'static {
 
     /// Returns a stream of child clusters whose cached state changed.
     fn triggers(&self) -> BoxStream<'static, ClusterKey>;
+
+    /// Returns a stream of child clusters whose storage objects changed, or whose API server has begun to respond.
+    fn storage_triggers(&self) -> BoxStream<'static, ClusterKey>;
 }
 
 /// One child cluster. Every request has a timeout. Errors distinguish between a response of the API server
@@ -108,6 +113,9 @@ pub trait ChildCluster: Send + Sync + 'static {
 
     /// Starts to watch the workloads of Helm releases. [`Self::has_synced`] is false until they are listed.
     fn watch_releases(&self);
+
+    /// Starts to watch the storage objects, and returns their client.
+    fn storage(&self) -> StorageClient;
 
     /// Returns one node of [`Self::cached_state`].
     fn cached_node(&self, name: &str) -> Observed<Option<Node>>;

@@ -12,6 +12,7 @@ mod dev_machine;
 mod hypervisor_host;
 mod kubernetes_release;
 mod node_pool;
+mod volumes;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -43,6 +44,7 @@ pub async fn run(services: Services, shutdown: impl Future<Output = ()> + Send +
     let shutdown = shutdown.shared();
     let [clusters, pools, upgrades, snapshots, restores, cluster_pools, claims, machines, hosts, releases] =
         Kind::ALL.map(|kind| Box::pin(run_controller_of(kind, &ctx, &watches, shutdown.clone())));
+    let volumes = Box::pin(volumes::run(&ctx, &watches, shutdown.clone()));
     let argocd = argocd_registration::run(&ctx, &watches, shutdown);
     let controllers = async {
         futures::join!(
@@ -56,7 +58,8 @@ pub async fn run(services: Services, shutdown: impl Future<Output = ()> + Send +
             restores,
             upgrades,
             cluster_pools,
-            claims
+            claims,
+            volumes
         )
     };
     let caches = async { futures::join!(run_watches, ctx.caches.run_sync(&ctx.health)) };

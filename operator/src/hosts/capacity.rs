@@ -33,8 +33,8 @@ pub fn claim<'a>(machine: &'a DevMachine, size: &MachineSize) -> Claim<'a> {
     Claim { namespace, request: resource_request(&machine.spec.machine, size) }
 }
 
-/// Returns what snapshots of that size hold of their host.
-pub fn snapshot_claim(disk_bytes: u64) -> Claim<'static> {
+/// Returns what snapshots or volumes of that size hold of their host.
+pub fn disk_claim(disk_bytes: u64) -> Claim<'static> {
     Claim { namespace: "", request: ResourceRequest { memory_bytes: 0, disk_bytes } }
 }
 

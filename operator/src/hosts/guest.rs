@@ -17,16 +17,24 @@ pub fn guest_of(
     hypervisor: Arc<dyn Hypervisor>,
     clock: &Arc<dyn Clock>,
 ) -> (String, Owner, Guest) {
-    let owner = Owner {
-        seed_uid: None,
-        namespace: metadata::namespace(machine),
-        cluster: metadata::name(cluster),
-        cluster_uid: metadata::uid(cluster),
-        machine: Some(metadata::name(machine)),
-        machine_uid: Some(metadata::uid(machine)),
-    };
+    let owner = machine_owner(machine, cluster_owner(cluster));
     let domain = names::domain(&owner.namespace, &metadata::name(machine));
     let sleep: Arc<dyn Sleep> = clock.clone();
     let guest = Guest::new(hypervisor, domain.clone(), owner.clone(), sleep);
     (domain, owner, guest)
+}
+
+pub fn cluster_owner(cluster: &DevCluster) -> Owner {
+    Owner {
+        seed_uid: None,
+        namespace: metadata::namespace(cluster),
+        cluster: metadata::name(cluster),
+        cluster_uid: metadata::uid(cluster),
+        machine: None,
+        machine_uid: None,
+    }
+}
+
+pub fn machine_owner(machine: &DevMachine, cluster: Owner) -> Owner {
+    Owner { machine: Some(metadata::name(machine)), machine_uid: Some(metadata::uid(machine)), ..cluster }
 }

@@ -11,6 +11,7 @@ mod instrumented;
 pub mod releases;
 pub mod uploads;
 pub mod url_source;
+pub mod volumes;
 
 use std::sync::Arc;
 

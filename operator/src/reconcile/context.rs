@@ -23,7 +23,9 @@ use crate::reconcile::backoff::Backoff;
 use crate::reconcile::status_writer::StatusWriter;
 use crate::reconcile::write_tracker::WriteTracker;
 use crate::resources::component_error::ComponentError;
+use crate::resources::volumes::VolumeReport;
 use crate::runtime::broadcaster::Broadcaster;
+use crate::runtime::keyed_mutex::KeyedMutex;
 use crate::runtime::ttl_cache::TtlCache;
 use crate::runtime::uptime::Uptime;
 use crate::runtime::{Clock, Randomness, Settings, Tasks};
@@ -97,6 +99,10 @@ pub struct ControllerContext {
     pub component_errors: TtlCache<(Duration, Option<ComponentError>)>,
     /// When the API server of each cluster was last asked about its OIDC issuers, and the result.
     pub issuer_checks: TtlCache<(Duration, ConditionUpdate)>,
+    /// What the controller of volumes last found, by the cluster's UID. The cluster's own controller writes it to the status.
+    pub volume_reports: TtlCache<Arc<VolumeReport>>,
+    /// Locked by the cluster's UID while its volumes are changed or copied.
+    pub volume_locks: KeyedMutex<()>,
     /// When each cluster without a host was first seen, and the host that was chosen for it, which the cache may not show yet.
     pub placements: Mutex<TtlCache<(Duration, Option<String>)>>,
     /// The clusters that have just got their memory back, which the cache may not show yet.
@@ -130,6 +136,8 @@ impl ControllerContext {
             host_changes: Broadcaster::default(),
             component_errors: TtlCache::default(),
             issuer_checks: TtlCache::default(),
+            volume_reports: TtlCache::default(),
+            volume_locks: KeyedMutex::default(),
             placements: Mutex::default(),
             waking: Mutex::default(),
             cluster_state,

@@ -14,12 +14,12 @@ use seedbed_planner::placement::{self, Host, Labels, NewCluster, Placement};
 use crate::cache::{ObjectCaches, Shared, readable};
 use crate::capabilities;
 use crate::error::ReconcileError;
-use crate::hosts::capacity::{claim, held, reported_capacity, resource_request, snapshot_claim};
+use crate::hosts::capacity::{claim, disk_claim, held, reported_capacity, resource_request};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::resources::cluster::{is_hibernated, is_waking};
 use crate::resources::conditions::HasConditions;
-use crate::resources::{machine, snapshot};
+use crate::resources::{machine, snapshot, volumes};
 
 /// The cached objects, without copies: each placement reads all of them.
 pub struct Objects {
@@ -98,8 +98,9 @@ impl<'a> Needs<'a> {
     pub fn total<'b>(&self, cluster: &'b DevCluster) -> Claim<'b> {
         let allocated = self.machines(cluster).filter(|found| machine::is_allocated(found));
         let allocated = allocated.map(|found| claim(found, &machine::current_size(found)).request);
-        let request =
-            allocated.chain(self.missing(cluster)).fold(ResourceRequest::default(), ResourceRequest::plus);
+        let request = allocated
+            .chain(self.missing(cluster))
+            .fold(disk_claim(volumes::bytes(volumes::in_status(cluster))).request, ResourceRequest::plus);
         Claim { namespace: namespace(cluster), request }
     }
 
@@ -129,13 +130,16 @@ impl<'a> Needs<'a> {
         }
         for found in readable(&self.objects.snapshots) {
             if let Some((host, bytes)) = snapshot::host(found).zip(snapshot::size_bytes(found)) {
-                demands.entry(host.to_owned()).or_default().allocated.push(snapshot_claim(bytes));
+                demands.entry(host.to_owned()).or_default().allocated.push(disk_claim(bytes));
             }
         }
         for cluster in self.objects.clusters().filter(|cluster| !is_refused(cluster)) {
             let Some(host) = host_of(cluster) else { continue };
             let demand = demands.entry(host).or_default();
             demand.node_cidrs.push(node_cidr(cluster));
+            demand
+                .allocated
+                .extend(counts(cluster).then(|| disk_claim(volumes::bytes(volumes::in_status(cluster)))));
             if cluster.metadata.deletion_timestamp.is_none() && counts(cluster) {
                 let namespace = namespace(cluster);
                 demand

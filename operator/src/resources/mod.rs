@@ -12,5 +12,6 @@ pub mod restore;
 pub mod snapshot;
 pub mod timing_profile;
 pub mod upgrade;
+pub mod volumes;
 pub mod worker_readiness;
 pub mod worker_version;

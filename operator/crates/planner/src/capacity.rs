@@ -126,6 +126,12 @@ impl<'a> Usage<'a> {
             .min(limit.saturating_sub(self.memory_of(namespace)))
     }
 
+    /// Returns the disk space that further machines and volumes can request.
+    pub fn disk_left(&self) -> u64 {
+        with_overcommit(self.capacity.disk_bytes, self.capacity.disk_percent)
+            .saturating_sub(self.taken.disk_bytes)
+    }
+
     /// Returns the first resource that does not suffice for the claim.
     pub fn shortage(&self, claim: Claim<'_>) -> Option<Shortage> {
         self.shortages(claim).next()

@@ -39,6 +39,7 @@ pub mod schedule;
 pub mod settings;
 pub mod snapshot;
 pub mod upgrade;
+pub mod volumes;
 pub mod zones;
 
 use effect::Effect;
@@ -48,6 +49,7 @@ pub fn all_effects() -> Vec<(&'static str, &'static str)> {
     [
         names::<cluster::Effect>(),
         names::<expiry::Effect>(),
+        names::<volumes::Effect>(),
         names::<machine::Effect>(),
         names::<machine::settings::Effect>(),
         names::<node_pool::Effect>(),

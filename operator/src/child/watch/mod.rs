@@ -11,20 +11,20 @@ use std::time::Duration;
 
 use follow::Selection;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, StatefulSet};
-use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::api::core::v1::{Node, PersistentVolume};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::core::{ApiResource, DynamicObject, PartialObjectMeta};
 use kube::{Resource, ResourceExt};
 use parking_lot::{Mutex, MutexGuard};
 use seedbed_workloads::ReleaseWorkload;
 use serde::de::DeserializeOwned;
-use state::Tracked;
 pub(super) use state::WatchState;
+use state::{Demand, Tracked};
 use tokio::sync::Notify;
 
-use crate::child::{ClusterKey, ObjectName, workloads};
+use crate::child::{ClusterKey, ObjectName, storage, workloads};
 use crate::kube_ext::client::Connection;
-use crate::kube_ext::response::api_message;
+use crate::kube_ext::response::{api_message, status_code};
 use crate::runtime::Clock;
 use crate::runtime::broadcaster::Broadcaster;
 
@@ -41,6 +41,8 @@ const WORKLOADS_PERIOD: Duration = Duration::from_mins(5);
 const UNSUPPORTED_WORKLOADS_PERIOD: Duration = Duration::from_secs(30);
 /// Pause before a failed watch is restarted.
 const WATCH_PAUSE: Duration = Duration::from_secs(1);
+/// The same pause for a kind whose CRD is not installed.
+const MISSING_KIND_PAUSE: Duration = Duration::from_secs(10);
 
 struct Probe {
     responded: bool,
@@ -56,6 +58,7 @@ pub(super) struct ClusterWatcher {
     pub(super) resync: Arc<Notify>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) triggers: Broadcaster<ClusterKey>,
+    pub(super) storage_triggers: Broadcaster<ClusterKey>,
 }
 
 impl ClusterWatcher {
@@ -87,6 +90,7 @@ impl ClusterWatcher {
                 ) => {}
                 () = self.check_workloads() => {}
                 () = self.watch_releases() => {}
+                () = self.watch_storage() => {}
             }
         }
     }
@@ -203,11 +207,38 @@ impl ClusterWatcher {
         }
     }
 
-    async fn watch_releases(&self) {
-        let needed = self.lock().releases.needed.clone();
-        while !self.lock().releases.is_needed {
+    async fn wait_for(&self, demand: fn(&WatchState) -> &Demand) {
+        let needed = demand(&self.lock()).needed.clone();
+        while !demand(&self.lock()).is_needed {
             needed.notified().await;
         }
+    }
+
+    /// These watches keep nothing. They only say when to read the objects again.
+    async fn watch_storage(&self) {
+        /// The metadata of all kinds has the same form.
+        type Any = PartialObjectMeta<PersistentVolume>;
+        let changed = || self.storage_triggers.send(self.key.clone());
+        // After a new connection, the controller has to ask for the watches again.
+        changed();
+        self.wait_for(|state| &state.storage).await;
+        let watches = storage::KINDS.iter().map(|kind| async {
+            let selection = Selection { path: kind.path(""), labels: None, fields: None };
+            loop {
+                let follow = async {
+                    let version = Box::pin(selection.list(&self.connection, drop::<Any>)).await?;
+                    changed();
+                    selection.watch(&self.connection, version, |_: Any, _| changed()).await
+                };
+                let Err(code) = follow.await.map_err(|error| status_code(&error));
+                self.clock.sleep(if code == Some(404) { MISSING_KIND_PAUSE } else { WATCH_PAUSE }).await;
+            }
+        });
+        futures::future::join_all(watches).await;
+    }
+
+    async fn watch_releases(&self) {
+        self.wait_for(|state| &state.releases.demand).await;
         let kinds = [
             ApiResource::erase::<Deployment>(&()),
             ApiResource::erase::<StatefulSet>(&()),
@@ -383,6 +414,7 @@ mod tests {
                 triggers: Broadcaster::default(),
             };
             let watcher = ClusterWatcher {
+                storage_triggers: Broadcaster::default(),
                 key: ClusterKey { namespace: "default".into(), name: "demo".into() },
                 connection: client.into(),
                 state: fixture.state.clone(),
@@ -453,7 +485,7 @@ mod tests {
         fixture.set_up(true);
         tokio::time::sleep(Duration::from_secs(5)).await;
         assert!(fixture.cached().release_workloads.known().is_none(), "the cluster has no add-ons");
-        fixture.state().releases.start();
+        fixture.state().releases.demand.start();
         assert!(!fixture.state().has_synced());
         tokio::time::sleep(Duration::from_millis(1)).await;
         assert!(fixture.state().has_synced());

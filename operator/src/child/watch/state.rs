@@ -96,6 +96,7 @@ pub struct WatchState {
     pub network_policies: Tracked<BTreeMap<ObjectName, ()>>,
     pub unsupported_workloads: Tracked<Vec<Finding>>,
     pub releases: ReleaseState,
+    pub storage: Demand,
     pub api_version: Tracked<String>,
 }
 
@@ -167,27 +168,34 @@ impl WatchState {
     }
 }
 
-/// The workloads of Helm releases, and whether anybody needs them.
+/// Whether anybody needs watches that clusters without add-ons do without.
 #[derive(Debug, Default)]
-pub struct ReleaseState {
+pub struct Demand {
     pub is_needed: bool,
     pub needed: Arc<Notify>,
-    /// One entry for each watched kind.
-    pub kinds: [Tracked<BTreeMap<ObjectName, ReleaseWorkload>>; 3],
 }
 
-impl ReleaseState {
-    /// Starts the watches. Clusters without add-ons do without them.
+impl Demand {
     pub fn start(&mut self) {
         if !self.is_needed {
             self.is_needed = true;
             self.needed.notify_one();
         }
     }
+}
 
+/// The workloads of Helm releases, and whether anybody needs them.
+#[derive(Debug, Default)]
+pub struct ReleaseState {
+    pub demand: Demand,
+    /// One entry for each watched kind.
+    pub kinds: [Tracked<BTreeMap<ObjectName, ReleaseWorkload>>; 3],
+}
+
+impl ReleaseState {
     /// Returns true if all workloads were listed, or if the list failed.
     pub fn has_synced(&self) -> bool {
-        !self.is_needed || self.kinds.iter().all(|kind| kind.attempted)
+        !self.demand.is_needed || self.kinds.iter().all(|kind| kind.attempted)
     }
 
     pub fn observed(&self) -> Observed<Vec<ReleaseWorkload>> {
@@ -206,6 +214,6 @@ impl ReleaseState {
     }
 
     pub fn invalidate(&mut self, reason: &str) -> bool {
-        self.is_needed && self.kinds.each_mut().map(|kind| kind.invalidate(reason)).contains(&true)
+        self.demand.is_needed && self.kinds.each_mut().map(|kind| kind.invalidate(reason)).contains(&true)
     }
 }

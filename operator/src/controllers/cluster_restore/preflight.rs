@@ -13,7 +13,7 @@ use seedbed_planner::snapshot::Contents;
 use seedbed_planner::snapshot::space::RestoreSpace;
 
 use crate::capabilities;
-use crate::hosts::capacity::{claim, held, host_capacity, resource_request, snapshot_claim};
+use crate::hosts::capacity::{claim, disk_claim, held, host_capacity, resource_request};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::disks;
@@ -105,7 +105,7 @@ impl Preflight<'_> {
             .iter()
             .map(|found| held(claim(found, &machine::current_size(found)), caches.holds_memory(found)))
             .chain(reservations.claims())
-            .chain([snapshot_claim(caches.snapshot_bytes(&name))])
+            .chain([disk_claim(caches.snapshot_bytes(&name))])
             .collect();
         let needs =
             Claim { namespace: &metadata::namespace(self.cluster), request: request(&self.source.contents) };

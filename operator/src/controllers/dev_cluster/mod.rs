@@ -174,7 +174,9 @@ async fn reconcile_normal(
         return Ok(Action::requeue(POLL_INTERVAL));
     }
     let issuers = issuers::observe(scope, ctx).await;
+    let volumes = ctx.volume_reports.get(&metadata::uid(&scope.cluster), ctx.clock.elapsed());
     let input = status::StatusInput {
+        volumes: volumes.as_deref(),
         issuers: issuers.as_ref(),
         scope,
         observed: &observed,

@@ -16,6 +16,7 @@ use crate::cache::live;
 use crate::child::{CachedState, ChildCluster};
 use crate::cluster_state::allocations::StoredAllocations;
 use crate::error::ReconcileError;
+use crate::hosts::guest::cluster_owner;
 use crate::kube_ext::metadata;
 use crate::reconcile::snapshots::{self, Source};
 use crate::reconcile::{ControllerContext, local_volumes};
@@ -62,14 +63,7 @@ impl ClusterScope {
 
     /// Returns the owner that the network's metadata has to name.
     pub fn owner(&self) -> Owner {
-        Owner {
-            seed_uid: None,
-            namespace: metadata::namespace(&self.cluster),
-            cluster: metadata::name(&self.cluster),
-            cluster_uid: metadata::uid(&self.cluster),
-            machine: None,
-            machine_uid: None,
-        }
+        cluster_owner(&self.cluster)
     }
 
     /// Returns the allocations without their stored object.

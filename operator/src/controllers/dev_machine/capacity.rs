@@ -5,10 +5,10 @@ use seedbed_planner::Observed;
 use seedbed_planner::capacity::{self, Claim};
 
 use super::scope::MachineScope;
-use crate::hosts::capacity::{claim, held, host_capacity, snapshot_claim};
+use crate::hosts::capacity::{claim, disk_claim, held, host_capacity};
 use crate::kube_ext::metadata;
-use crate::reconcile::ControllerContext;
 use crate::reconcile::reservations::Reservations;
+use crate::reconcile::{ControllerContext, volume_room};
 use crate::resources::{machine, restore};
 
 /// Checks whether the host has the capacity for the machine, besides those that are allocated and those that come first.
@@ -34,7 +34,7 @@ pub async fn check(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Re
     let reservations = Reservations::on_host(&scope.machine.spec.host_ref.name, None, &ctx.caches);
     let mut taken = claims(&allocated, ctx);
     taken.extend(reservations.claims());
-    taken.push(snapshot_claim(ctx.caches.snapshot_bytes(&scope.machine.spec.host_ref.name)));
+    taken.push(disk_claim(volume_room::stored_bytes(&scope.machine.spec.host_ref.name, None, ctx)));
     Observed::Known(capacity::check_fit(
         &metadata::name(&scope.host),
         &host_capacity(&host_info, &scope.host.spec),

@@ -3,6 +3,7 @@
 mod infrastructure;
 mod machines;
 mod settings;
+mod volumes;
 mod workloads;
 
 use infrastructure::{host, host_selected, kernel_isolation, network, release, spec};
@@ -32,6 +33,7 @@ use crate::cluster_state::secrets;
 use crate::kube_ext::metadata;
 use crate::render::shared_endpoint;
 use crate::resources::conditions::HasConditions;
+use crate::resources::volumes::VolumeReport;
 use crate::resources::{machine, timing_profile, worker_version};
 
 pub struct StatusInput<'a> {
@@ -44,11 +46,12 @@ pub struct StatusInput<'a> {
     pub addons: &'a ObservedAddons,
     /// The condition about its OIDC issuers, if it has some.
     pub issuers: Option<&'a ConditionUpdate>,
+    pub volumes: Option<&'a VolumeReport>,
 }
 
 /// Returns the status of a cluster that is not being deleted.
 pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
-    let StatusInput { scope, observed, assessment, decision, addons, issuers } = input;
+    let StatusInput { scope, observed, assessment, decision, addons, issuers, volumes } = input;
     let (cluster, pools) = (&scope.cluster, &scope.pools);
     let old = cluster.status.clone().unwrap_or_default();
     let workers: Vec<&DevMachine> =
@@ -87,6 +90,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     updates.extend(observed.control_plane.initialized.then(|| up_to_date(scope, observed)));
     updates.extend(workloads(scope).filter(|_| initialized));
     updates.extend(issuers.cloned());
+    updates.extend(volumes::condition(cluster, *volumes));
     let (summary, hibernation) =
         until_awake(summary(decision, &updates, initialized), old.hibernation.clone(), now);
     let summary_conditions = summary_conditions(&summary, &updates);
@@ -104,6 +108,7 @@ pub fn build(input: &StatusInput<'_>, now: Timestamp) -> DevClusterStatus {
     let ready_since = conditions.iter().find(|c| c.type_ == condition::READY && c.status == "True");
     DevClusterStatus {
         hibernation,
+        volumes: volumes::list(cluster, *volumes).to_vec(),
         applied_settings: scope.applied_settings().cloned().map(Box::new),
         upgrade_target: observed
             .upgrades
@@ -465,6 +470,7 @@ mod tests {
         let assessment = &Assessment { version, ..Assessment::default() };
         let decision = decide(observed, assessment);
         let input = StatusInput {
+            volumes: None,
             scope: &scope,
             observed,
             assessment,

@@ -1,0 +1,106 @@
+//! What the operator observes of the volumes of a cluster, and what its status says about them.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use seedbed_crds::VolumeStatus;
+use serde::{Deserialize, Serialize};
+
+use super::handle::Handle;
+use super::objects::Objects;
+use super::room::Room;
+
+/// Every part is known. If a read fails, there is no decision.
+#[derive(Debug, Clone)]
+pub struct VolumeObservation {
+    pub objects: Objects,
+    pub stored: BTreeMap<Handle, Stored>,
+    pub machines: Vec<Machine>,
+    /// Whether the machines can mount one device together.
+    pub shares_kernel: bool,
+    pub room: Room,
+    pub now: Timestamp,
+}
+
+/// A volume or a snapshot on the host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Stored {
+    pub bytes: u64,
+    pub data_bytes: u64,
+    /// Whether it is a copy that was interrupted.
+    #[serde(skip)]
+    pub is_unfinished: bool,
+}
+
+impl Stored {
+    /// Returns what counts against quota and capacity. A volume can fill up at any time, but a snapshot never grows.
+    pub fn cost(&self, handle: &Handle) -> u64 {
+        if handle.is_snapshot() { self.data_bytes } else { self.bytes }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Machine {
+    pub name: String,
+    pub node: String,
+    pub zone: Option<String>,
+    pub is_worker: bool,
+    pub is_running: bool,
+    pub lacks_controller: bool,
+    /// The volumes that it may have, with the size that it sees.
+    pub attached: BTreeMap<Handle, u64>,
+}
+
+impl Machine {
+    /// Returns why no volume can ever be attached to it.
+    pub fn problem(&self) -> Option<String> {
+        self.lacks_controller.then(|| format!(
+            "machine {0} was created by an earlier Seedbed version, and has no SCSI controller for volumes: replace it with `kubectl --context seed delete devmachine {0}`, or take a snapshot of the cluster and restore it, which keeps all data", self.name
+        ))
+    }
+}
+
+impl VolumeObservation {
+    pub(super) fn finished(&self, handle: &Handle) -> Option<Stored> {
+        self.stored.get(handle).copied().filter(|stored| !stored.is_unfinished)
+    }
+
+    /// Returns the volume or snapshot that an object names, or says that the cluster does not have it.
+    pub(super) fn find(&self, handle: Option<&Handle>) -> Result<(Handle, Stored), String> {
+        let advice = "`kubectl seedbed cluster describe` lists the handles of this cluster";
+        let handle = handle.ok_or_else(|| format!("the handle is invalid: {advice}"))?;
+        let stored = self
+            .finished(handle)
+            .ok_or_else(|| format!("this cluster has no {handle} on its host: {advice}"))?;
+        Ok((handle.clone(), stored))
+    }
+
+    pub(super) fn machine(&self, node: &str) -> Option<&Machine> {
+        self.machines.iter().find(|machine| machine.node == node)
+    }
+
+    pub(super) fn holders(&self, handle: &Handle) -> impl Iterator<Item = &Machine> {
+        self.machines.iter().filter(move |machine| machine.attached.contains_key(handle))
+    }
+
+    pub fn status(&self) -> Vec<VolumeStatus> {
+        let objects = &self.objects;
+        let user = |handle: &Handle| {
+            if !handle.is_snapshot() {
+                return Some(
+                    objects.volumes_of(handle).find_map(|volume| objects.claim_of(volume))?.target.key(),
+                );
+            }
+            let content = objects.contents.iter().find(|content| content.handle() == *handle)?;
+            Some(objects.snapshots.iter().find(|snapshot| snapshot.uid == content.snapshot_uid)?.key())
+        };
+        let status = |(handle, stored): (&Handle, &Stored)| VolumeStatus {
+            handle: handle.to_string(),
+            bytes: stored.cost(handle),
+            used_by: user(handle),
+            nodes: self.holders(handle).map(|machine| machine.node.clone()).collect(),
+        };
+        self.stored.iter().map(status).collect()
+    }
+}

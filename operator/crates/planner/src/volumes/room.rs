@@ -1,0 +1,62 @@
+//! Checks new volumes against the quota of their cluster and the capacity of its host.
+
+use seedbed_crds::quantity::display;
+
+/// The number of volumes and volume snapshots of a cluster. Its status lists them all.
+const MAX_COUNT: usize = 500;
+const DEFAULT_QUOTA: u64 = 500 << 30;
+
+#[derive(Debug, Clone)]
+pub struct Room {
+    host: String,
+    quota: u64,
+    on_host: u64,
+    used: u64,
+    count: usize,
+}
+
+impl Room {
+    /// Returns the room of a cluster without volumes. `on_host` is what all machines, snapshots and other clusters leave.
+    pub fn new(host: String, quota: Option<u64>, on_host: u64) -> Self {
+        Self { host, quota: quota.unwrap_or(DEFAULT_QUOTA), on_host, used: 0, count: 0 }
+    }
+
+    /// Counts a volume that exists, whether it fits or not.
+    pub(super) fn with_existing(self, bytes: u64) -> Self {
+        Self { used: self.used.saturating_add(bytes), count: self.count + 1, ..self }
+    }
+
+    /// Takes the room for a new volume or snapshot, or returns what is missing.
+    pub(super) fn add(&mut self, bytes: u64) -> Result<(), String> {
+        if self.count >= MAX_COUNT {
+            return Err(format!(
+                "the cluster has {} volumes and volume snapshots, and the limit is {MAX_COUNT}: delete some of them",
+                self.count
+            ));
+        }
+        self.take(bytes)?;
+        self.count += 1;
+        Ok(())
+    }
+
+    /// Takes this much space, or returns what is missing.
+    pub fn take(&mut self, bytes: u64) -> Result<(), String> {
+        let (host, needed) = (&self.host, display(bytes));
+        let [of_quota, of_host] = [self.quota, self.on_host].map(|limit| limit.saturating_sub(self.used));
+        if bytes > of_quota {
+            return Err(format!(
+                "{needed} of storage is needed, but the cluster has {} left of its quota of {}: delete volumes or volume snapshots, or raise spec.storagePerCluster of HypervisorHost {host}",
+                display(of_quota),
+                display(self.quota)
+            ));
+        }
+        if bytes > of_host {
+            return Err(format!(
+                "{needed} of storage is needed, but the host has {} left: delete volumes, machines or snapshots, or raise spec.diskOvercommitPercent of HypervisorHost {host}",
+                display(of_host)
+            ));
+        }
+        self.used += bytes;
+        Ok(())
+    }
+}
