@@ -7,7 +7,6 @@ use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use seedbed_crds::{ClusterSnapshot, ClusterUpgrade, DevCluster, DevMachine, HypervisorHost, NodePool};
 use seedbed_planner::allocation::Allocations;
-use seedbed_planner::format;
 use seedbed_planner::snapshot::CONTENTS_KEY;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -101,7 +100,7 @@ fn snapshot_keeps_its_keys_its_fields_and_the_names_of_its_volumes() {
     assert_eq!(secret.metadata.name, Some(snapshot_secret::name(&snapshot)));
     let old = json(&secret.data.as_ref().unwrap()[CONTENTS_KEY].0);
     let (contents, _keys) = snapshot_secret::parse(secret).unwrap().unwrap();
-    assert_kept(CONTENTS_KEY, &old, &json(format::SNAPSHOT.to_json(&contents).unwrap()));
+    assert_kept(CONTENTS_KEY, &old, &json(contents.to_json().unwrap()));
     assert_eq!(
         contents.machines[1].volumes(&snapshot.metadata.uid.unwrap()),
         ["snapshot-d72e57264f835cd007d830cc.831434234ef74942.0.snapshot"]

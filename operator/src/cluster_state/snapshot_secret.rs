@@ -87,9 +87,7 @@ pub async fn create(
     contents: &Contents,
     keys: &ClusterPki,
 ) -> Result<(), ReconcileError> {
-    let contents = format::SNAPSHOT
-        .to_json(contents)
-        .map_err(|error| ReconcileError::step(StepKind::Snapshot, error))?;
+    let contents = contents.to_json().map_err(|error| ReconcileError::step(StepKind::Snapshot, error))?;
     let mut data = BTreeMap::from([(CONTENTS_KEY.to_owned(), contents)]);
     for (suffix, (certificate, key)) in SUFFIXES.iter().zip(pki::pairs(keys)) {
         data.extend([(format!("{suffix}.crt"), certificate.clone()), (format!("{suffix}.key"), key.clone())]);

@@ -16,12 +16,14 @@ use seedbed_planner::names;
 use seedbed_planner::snapshot::clone::CloneOptions;
 use seedbed_planner::snapshot::restore::OwnSnapshot;
 use seedbed_planner::snapshot::{Contents, Member};
+use seedbed_planner::volumes::Room;
 
 use crate::cluster_state::lock::Operation;
 use crate::cluster_state::snapshot_secret;
 use crate::error::ReconcileError;
+use crate::hosts::volumes::ClusterVolumes;
 use crate::kube_ext::metadata;
-use crate::reconcile::{ControllerContext, file_contents};
+use crate::reconcile::{ControllerContext, file_contents, volume_room};
 use crate::resources::cluster::{host_ref, missing_host};
 use crate::resources::{machine, snapshot};
 
@@ -34,6 +36,8 @@ pub struct Source {
     pub contents: Contents,
     pub keys: ClusterPki,
     sizes: BTreeMap<String, Option<u64>>,
+    /// The volumes of the cluster.
+    volumes: ClusterVolumes,
 }
 
 /// Reads the snapshot from the API server. Returns none if it does not exist.
@@ -127,7 +131,13 @@ pub async fn load(
         Err(error) => Ok(Err(Wait::unknown(Reason::HostUnreachable, error.to_string()))),
         Ok(sizes) => match sizes.iter().find(|(_, size)| size.is_none()) {
             Some((volume, _)) => unusable(&format!("the host no longer has volume {volume}")),
-            None => Ok(Ok(Source { snapshot, contents, keys, sizes })),
+            None => Ok(Ok(Source {
+                snapshot,
+                contents,
+                keys,
+                sizes,
+                volumes: ClusterVolumes::new(cluster, ctx.hosts.hypervisor(&host)),
+            })),
         },
     }
 }
@@ -161,6 +171,42 @@ impl Source {
                 .any(|source| source.machine_uid == member.uid)
         };
         self.contents.machines.iter().filter(move |member| !taken(member))
+    }
+
+    /// Gives a clone the volumes of the snapshot.
+    pub async fn create_volumes(&self) -> Result<(), HypervisorError> {
+        self.volumes.restore(&self.contents.storage, &metadata::uid(&self.snapshot)).await
+    }
+
+    /// Replaces the volumes of a cluster that has no machines. Old and new ones have the same names, so a second call starts over.
+    pub async fn replace_volumes(
+        &self,
+        cluster: &DevCluster,
+        ctx: &ControllerContext,
+    ) -> Result<(), HypervisorError> {
+        let _lock = ctx.volume_locks.lock(&metadata::uid(cluster)).await;
+        self.volumes.delete_all().await?;
+        self.create_volumes().await
+    }
+
+    /// Returns the snapshot if a new clone has the room for its volumes.
+    pub async fn if_volumes_fit(self, cluster: &DevCluster, ctx: &ControllerContext) -> Result<Self, Wait> {
+        if let Some(host) = ctx.caches.host_of(cluster).filter(|_| !self.contents.storage.is_empty()) {
+            let info = ctx
+                .hosts
+                .hypervisor(&host)
+                .host()
+                .await
+                .map_err(|error| Wait::unknown(Reason::HostUnreachable, error.to_string()))?;
+            self.check_volumes(volume_room::of(cluster, &host, &info, ctx))
+                .map_err(|why| Wait::stalled(Reason::InsufficientCapacity, why))?;
+        }
+        Ok(self)
+    }
+
+    pub fn check_volumes(&self, mut room: Room) -> Result<(), String> {
+        room.take(self.contents.storage_bytes())
+            .map_err(|why| format!("the volumes of the snapshot do not fit: {why}"))
     }
 
     /// Creates the machine that starts with the member's disks. `pool` is that of a worker.

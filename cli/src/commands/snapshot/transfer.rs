@@ -15,7 +15,7 @@ use seedbed_crds::{
     ClusterSnapshot, ClusterSnapshotSpec, LocalReference, conditions::condition, quantity::display,
 };
 use seedbed_planner::{
-    format, names,
+    names,
     snapshot::{CONTENTS_KEY, Contents},
 };
 use seedbed_seed::{Instance, LOCAL_HOST};
@@ -39,7 +39,7 @@ fn instance(seed: &SeedCluster) -> Result<&Instance, Error> {
     })
 }
 
-/// Returns the name of each disk in the file, with its volume and its node.
+/// Returns the name of each disk in the file, with its volume, and its node or its handle.
 fn disks(contents: &Contents, snapshot_uid: &str) -> Vec<(String, String, String)> {
     let machines = contents.machines.iter().enumerate();
     let disks = machines.flat_map(|(machine, member)| {
@@ -50,7 +50,10 @@ fn disks(contents: &Contents, snapshot_uid: &str) -> Vec<(String, String, String
     let rescued = contents.rescued.iter().zip(contents.machines.len()..).map(|(disk, number)| {
         (disk_name(number, disk.position), disk.volume(snapshot_uid), disk.node_name.clone())
     });
-    disks.chain(rescued).collect()
+    let storage = contents.storage.keys().zip(contents.machines.len() + contents.rescued.len()..);
+    let storage =
+        storage.map(|(handle, number)| (disk_name(number, 0), handle.copy(snapshot_uid), handle.to_string()));
+    disks.chain(rescued).chain(storage).collect()
 }
 
 pub(super) async fn export(
@@ -156,8 +159,7 @@ pub(super) async fn import(
             kind(has_containers)
         )));
     }
-    let text =
-        format::SNAPSHOT.to_json(&contents).map_err(|error| Error::api("describe the snapshot", &error))?;
+    let text = contents.to_json().map_err(|error| Error::api("describe the snapshot", &error))?;
     data.insert(CONTENTS_KEY.to_owned(), text.into_bytes());
     let import_host_ref = Some(LocalReference { name: LOCAL_HOST.to_owned() });
     let mut snapshot = ClusterSnapshot::new(

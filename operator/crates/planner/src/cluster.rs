@@ -141,6 +141,8 @@ crate::effect::effects! {
         DeleteUpgrades(Vec<String>) => "deleting obsolete upgrades",
         /// Delete all `DevMachine` objects.
         DeleteMachines => "deleting the machines",
+        /// Delete these volumes of the add-on `seedbed-csi`.
+        DeleteVolumes(Vec<String>) => "deleting the volumes",
         DeleteNetwork => "deleting the network",
         /// Remove Seedbed's metadata from the network and leave the network as it is.
         DisownNetwork => "releasing the network from Seedbed's management",

@@ -21,7 +21,9 @@ pub struct Format(u64);
 pub const ALLOCATIONS: Format = Format(1);
 pub const JOURNAL: Format = Format(1);
 /// The description of a snapshot, in its Secret and in an exported file.
-pub const SNAPSHOT: Format = Format(1);
+pub const SNAPSHOT: Format = Format(2);
+/// A snapshot without volumes and zones keeps the version that earlier operators can restore.
+pub(crate) const PLAIN_SNAPSHOT: Format = Format(1);
 /// The Secrets with keys and kubeconfigs.
 pub const SECRETS: Format = Format(1);
 /// The hashes of a machine's settings.

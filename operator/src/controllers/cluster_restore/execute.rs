@@ -49,6 +49,10 @@ pub async fn execute(
         Effect::CreateMachines(indices) => {
             let source = scope.source.as_ref().ok_or_else(changed)?;
             ctx.cluster_state.record_restore(cluster()?, &source.contents).await?;
+            // The first machine is the record that the volumes are those of the snapshot.
+            if indices.len() == source.contents.machines.len() {
+                source.replace_volumes(cluster()?, ctx).await?;
+            }
             for member in
                 source.contents.machines.iter().filter(|member| indices.contains(&member.address_index))
             {

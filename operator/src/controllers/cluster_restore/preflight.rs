@@ -14,11 +14,12 @@ use seedbed_planner::snapshot::space::RestoreSpace;
 
 use crate::capabilities;
 use crate::hosts::capacity::{claim, disk_claim, held, host_capacity, resource_request};
+use crate::hosts::volumes::ClusterVolumes;
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
-use crate::reconcile::disks;
 use crate::reconcile::reservations::{self, Reservations};
 use crate::reconcile::snapshots::Source;
+use crate::reconcile::{disks, volume_room};
 use crate::resources::machine;
 
 pub struct Preflight<'a> {
@@ -35,7 +36,7 @@ pub struct Preflight<'a> {
 
 pub struct Findings {
     pub obstacle: Option<Wait>,
-    /// Whether the host has a disk with data of any old machine.
+    /// Whether the host has a disk with data of any old machine, or a volume of the cluster.
     pub has_data: bool,
 }
 
@@ -53,14 +54,30 @@ impl Preflight<'_> {
         for found in self.old {
             old_disks.extend(disks::with_data(found, self.host, hypervisor.as_ref()).await?);
         }
-        let has_data = !old_disks.is_empty();
-        let old_bytes = old_disks.iter().map(|disk| disk.bytes).sum();
+        let volumes = ClusterVolumes::new(self.cluster, hypervisor.clone()).list().await?;
+        let has_data = !old_disks.is_empty() || !volumes.is_empty();
+        let old_bytes = old_disks
+            .iter()
+            .map(|disk| disk.bytes)
+            .chain(volumes.values().map(|stored| stored.data_bytes))
+            .sum();
+        // The cluster may keep what it holds, even above a quota that was lowered.
+        let volumes_fit = if self.source.contents.storage_bytes()
+            > volumes.iter().map(|(handle, stored)| stored.cost(handle)).sum()
+        {
+            self.source.check_volumes(volume_room::of(self.cluster, self.host, &info, self.ctx))
+        } else {
+            Ok(())
+        };
         let space =
             self.space(info.disk_copies, hypervisor.free_space().await?, has_data.then_some(old_bytes));
         let results = [
             (Reason::ReleaseNotFound, self.check_releases()),
             (Reason::SnapshotUnusable, self.check_mounts(hypervisor.as_ref()).await?),
-            (Reason::InsufficientCapacity, self.check_capacity(&info).and_then(|()| space.check())),
+            (
+                Reason::InsufficientCapacity,
+                volumes_fit.and(self.check_capacity(&info)).and_then(|()| space.check()),
+            ),
         ];
         let obstacle =
             results.into_iter().find_map(|(reason, result)| Some(Wait::stalled(reason, result.err()?)));
@@ -105,7 +122,10 @@ impl Preflight<'_> {
             .iter()
             .map(|found| held(claim(found, &machine::current_size(found)), caches.holds_memory(found)))
             .chain(reservations.claims())
-            .chain([disk_claim(caches.snapshot_bytes(&name))])
+            .chain([disk_claim(
+                volume_room::stored_bytes(&name, Some(self.cluster), self.ctx)
+                    .saturating_add(self.source.contents.storage_bytes()),
+            )])
             .collect();
         let needs =
             Claim { namespace: &metadata::namespace(self.cluster), request: request(&self.source.contents) };
@@ -120,6 +140,7 @@ impl Preflight<'_> {
             CopyMethod::Full => 0,
         };
         let members = self.source.contents.machines.iter();
+        let volumes = self.source.contents.storage.values().filter(|_| method != CopyMethod::Reflink);
         let undo = old_disks.map(|bytes| if method == CopyMethod::Reflink { 0 } else { bytes });
         RestoreSpace {
             free,
@@ -127,6 +148,7 @@ impl Preflight<'_> {
             old_disks: old_disks.unwrap_or(0),
             new_disks: members
                 .flat_map(|member| self.source.disk_bytes(member).into_iter().skip(shared))
+                .chain(volumes.map(|stored| stored.data_bytes))
                 .sum(),
         }
     }

@@ -6,10 +6,12 @@ use seedbed_planner::snapshot::take::Effect;
 use serde_json::json;
 
 use super::final_snapshot;
+use super::plan::Plan;
 use super::scope::Scope;
 use crate::cluster_state::lock::{self, Progress};
 use crate::cluster_state::snapshot_secret;
 use crate::error::ReconcileError;
+use crate::hosts::volumes::ClusterVolumes;
 use crate::kube_ext::events::EventType;
 use crate::kube_ext::metadata;
 use crate::reconcile::delete::delete_if_unchanged;
@@ -31,7 +33,13 @@ pub async fn execute(
         Effect::AcquireLock => {
             lock::acquire(client, snapshot, &Progress::new(snapshot, &plan()?.cluster, None)).await?;
         }
-        Effect::CopyDisks => plan()?.hypervisor.copy_disks(&plan()?.copies).await?,
+        Effect::CopyDisks => {
+            let Plan { cluster, hypervisor, copies, .. } = plan()?;
+            let _lock = ctx.volume_locks.lock(&metadata::uid(cluster)).await;
+            let (volumes, machines) =
+                (ClusterVolumes::new(cluster, hypervisor.clone()), ctx.caches.machines_of_cluster(cluster));
+            volumes.copy_with(copies.clone(), &machines, &metadata::uid(snapshot)).await?;
+        }
         Effect::StoreContents => {
             snapshot_secret::create(client, snapshot, &plan()?.contents, &plan()?.keys).await?;
             if snapshot::is_final(snapshot) {

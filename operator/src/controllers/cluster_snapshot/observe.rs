@@ -18,6 +18,7 @@ use crate::cache::live;
 use crate::cluster_state::lock::{self, LockState};
 use crate::cluster_state::snapshot_secret;
 use crate::error::ReconcileError;
+use crate::hosts::volumes::ClusterVolumes;
 use crate::kube_ext::metadata;
 use crate::reconcile::snapshots::{name_before, volume_sizes};
 use crate::reconcile::{ControllerContext, finalizer};
@@ -73,7 +74,7 @@ async fn pending(
         cluster
     };
     Ok(match plan::load(snapshot, cluster, ctx).await? {
-        Ok(plan) => State::Pending(disks(scope.plan.insert(plan)).await.into()),
+        Ok(plan) => State::Pending(disks(scope.plan.insert(plan), &metadata::uid(snapshot)).await.into()),
         Err(why) => State::Blocked(why),
     })
 }
@@ -109,7 +110,8 @@ async fn stored(
     State::Stored(missing.into())
 }
 
-async fn disks(plan: &Plan) -> Result<Disks, HypervisorError> {
+/// Also gives the plan the volumes that were copied with the disks. The cluster can have others by now.
+async fn disks(plan: &mut Plan, snapshot_uid: &str) -> Result<Disks, HypervisorError> {
     let host = plan.hypervisor.host().await?;
     let mut disks = Disks {
         copied: true,
@@ -123,6 +125,16 @@ async fn disks(plan: &Plan) -> Result<Disks, HypervisorError> {
                 plan.hypervisor.volume(volume).await?.map_or(0, |volume| volume.allocation_bytes);
         }
     }
+    let volumes = ClusterVolumes::new(&plan.cluster, plan.hypervisor.clone());
+    let (mut current, copies) = (volumes.list().await?, volumes.copies(snapshot_uid).await?);
+    current.retain(|_, stored| !stored.is_unfinished);
+    // Without any disk, only the volumes themselves show whether the copy has begun.
+    disks.copied &= copies.values().all(|copy| !copy.is_unfinished)
+        && (!plan.copies.is_empty() || current.keys().eq(copies.keys()));
+    if host.disk_copies != CopyMethod::Reflink {
+        disks.needed_bytes += current.values().map(|stored| stored.data_bytes).sum::<u64>();
+    }
+    plan.contents.storage = copies;
     Ok(disks)
 }
 

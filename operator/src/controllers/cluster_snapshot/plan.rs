@@ -129,6 +129,7 @@ pub async fn load(
         node_cidr: allocations.node_cidr,
         former_endpoints: allocations.former_endpoints,
         machines: members,
+        storage: BTreeMap::new(),
         rescued: damaged
             .iter()
             .flat_map(|(found, disks)| disks.iter().map(|disk| rescued(found, disk)))

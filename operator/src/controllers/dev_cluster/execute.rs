@@ -54,6 +54,9 @@ pub async fn execute(
         Effect::CreateControlPlane => create_control_plane(scope, 0, &cluster.spec.version, ctx).await,
         Effect::CloneControlPlanes(indices) => {
             let Some(source) = scope.source() else { return Ok(()) };
+            if indices.len() == source.contents.control_planes().count() {
+                source.create_volumes().await?;
+            }
             for member in
                 source.contents.control_planes().filter(|member| indices.contains(&member.address_index))
             {
@@ -92,6 +95,13 @@ pub async fn execute(
             }
             Ok(())
         }
+        Effect::DeleteVolumes(volumes) => {
+            let Some((_, hypervisor)) = &scope.host else { return Ok(()) };
+            for volume in volumes {
+                hypervisor.delete_volume(&volume).await?;
+            }
+            Ok(())
+        }
         Effect::DeleteNetwork => match &scope.host {
             Some((_, hypervisor)) => Ok(hypervisor.delete_network(&scope.network(), &scope.owner()).await?),
             None => Ok(()),
@@ -107,6 +117,7 @@ pub async fn execute(
             }
             ctx.child_clients.evict(cluster);
             ctx.cluster_state.evict(&metadata::uid(cluster));
+            ctx.volume_locks.remove(&metadata::uid(cluster));
             ctx.writes.remove_finalizer(&ctx.client, cluster).await
         }
     }

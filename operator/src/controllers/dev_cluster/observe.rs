@@ -20,6 +20,7 @@ use crate::cache::live;
 use crate::cluster_state::access::api_server_address;
 use crate::cluster_state::{allocations, secrets};
 use crate::error::ReconcileError;
+use crate::hosts::volumes::ClusterVolumes;
 use crate::kube_ext::metadata;
 use crate::reconcile::{ControllerContext, file_contents};
 use crate::resources::cluster::is_initialized;
@@ -206,6 +207,17 @@ pub async fn observe_deletion(
         Some((_, hypervisor)) => Observed::from(hypervisor.network(&scope.network()).await)
             .map(|found| found.is_some_and(|network| network.belongs_to(&uid))),
     };
+    let volumes = match &scope.host {
+        // The network reports the missing host.
+        None => Observed::Known(Vec::new()),
+        Some(_) if retain || !scope.machines.is_empty() => Observed::NOT_READ,
+        Some((_, hypervisor)) => {
+            // A volume may just be created.
+            let _lock = ctx.volume_locks.lock(&uid).await;
+            let files = ClusterVolumes::new(&scope.cluster, hypervisor.clone()).files().await;
+            Observed::from(files).map(|files| files.into_iter().map(|file| file.name).collect())
+        }
+    };
     let mut secrets = secrets::owned_secrets(&ctx.client, &scope.cluster).await?;
     if retain {
         // The others stay.
@@ -232,6 +244,7 @@ pub async fn observe_deletion(
             .map(metadata::name)
             .collect(),
         upgrades: upgrades.len(),
+        volumes,
         network,
         undeleted_secrets: secrets.iter().chain(&allocations).filter(|m| is_undeleted(m)).count(),
         secrets: secrets.len() + usize::from(allocations.is_some()),

@@ -168,7 +168,14 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
     let is_new = !is_initialized(&cluster, stored.as_ref().map(|stored| &stored.allocations))
         && cluster.metadata.deletion_timestamp.is_none();
     let source = match cluster.spec.source.as_ref().filter(|_| is_new) {
-        Some(source) => Some(snapshots::load(&source.snapshot_ref.name, &cluster, &cluster, ctx).await?),
+        Some(source) => {
+            Some(match snapshots::load(&source.snapshot_ref.name, &cluster, &cluster, ctx).await? {
+                Ok(source) if machine::control_planes(&machines).is_empty() => {
+                    source.if_volumes_fit(&cluster, ctx).await
+                }
+                other => other,
+            })
+        }
         None => None,
     };
     let find = |namespace: &str, name: &str| ctx.caches.cluster(namespace, name);

@@ -4,14 +4,15 @@ use jiff::{SignedDuration, Timestamp};
 use seedbed_crds::{HypervisorHost, HypervisorHostSpec, OrphanedResource};
 use seedbed_hypervisor::{DomainInfo, Hypervisor, Inventory, Owner, PowerState};
 use seedbed_planner::effect::HostEffect;
-use seedbed_planner::names;
+use seedbed_planner::{names, volumes};
 
 use super::orphans::{DOMAIN, NETWORK};
 use crate::capabilities;
 use crate::error::ReconcileError;
 use crate::runtime::effect;
 
-/// Deletes orphans after their grace period, domains before networks. Volumes stay, because a renamed domain
+/// Deletes orphans after their grace period, domains before networks. Volumes go only with their domain or
+/// network, because a renamed domain
 /// that was disowned may still use them.
 pub async fn delete_expired(
     host: &HypervisorHost,
@@ -34,7 +35,22 @@ pub async fn delete_expired(
             let Some(owner) = network.and_then(|n| n.owner.as_ref()) else {
                 continue;
             };
-            let work = hypervisor.delete_network(&orphan.name, owner);
+            let work = async {
+                let prefix = volumes::volume_prefix(&owner.cluster_uid);
+                let is_unused = |name: &str| {
+                    inventory.domains.iter().all(|domain| !domain.attached_volumes.contains_key(name))
+                };
+                let own: Vec<_> =
+                    inventory.volumes.iter().filter(|volume| volume.name.starts_with(&prefix)).collect();
+                // The network has to wait, because it is the only proof of their owner.
+                if !own.iter().all(|volume| is_unused(&volume.name)) {
+                    return Ok(());
+                }
+                for volume in own {
+                    hypervisor.delete_volume(&volume.name).await?;
+                }
+                hypervisor.delete_network(&orphan.name, owner).await
+            };
             effect::execute(&orphan.name, HostEffect::RemoveOrphanedNetwork, work).await?;
         }
     }

@@ -34,6 +34,8 @@ pub async fn live_owner_uids(
     list::for_each(&clusters, ListParams::default(), |found| uids.extend(found.metadata.uid))
         .await
         .map_err(|e| ReconcileError::api("DevClusters: list", e))?;
+    let ids: Vec<_> = uids.iter().map(|uid: &String| seedbed_planner::volumes::cluster_id(uid)).collect();
+    uids.extend(ids);
     let machines = Api::<PartialObjectMeta<DevMachine>>::all(ctx.client.clone());
     list::for_each(&machines, ListParams::default(), |found| uids.extend(found.metadata.uid))
         .await

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use seedbed_crds::OrphanedResource;
 use seedbed_hypervisor::{Inventory, Owner};
-use seedbed_planner::names;
+use seedbed_planner::{names, volumes};
 
 /// Kinds of orphaned resources.
 pub const DOMAIN: &str = "Domain";
@@ -17,7 +17,8 @@ const VOLUME: &str = "Volume";
 pub struct CreatedResource<'a> {
     kind: &'static str,
     name: &'a str,
-    /// UID of the `DevCluster` or `DevMachine` for which the resource was created.
+    /// UID of the `DevCluster` or `DevMachine` for which the resource was created. Of a cluster that has left nothing but volumes, only the
+    /// ID in their names is known.
     pub owner_uid: &'a str,
 }
 
@@ -34,7 +35,21 @@ pub fn created_resources<'a>(inventory: &'a Inventory, seed_uid: &str) -> Vec<Cr
         Some(CreatedResource { kind: NETWORK, name: &network.name, owner_uid })
     });
     let mut resources: Vec<CreatedResource<'a>> = domains.chain(networks).collect();
-    if !is_pool_shared(inventory, seed_uid) {
+    let is_shared = is_pool_shared(inventory, seed_uid);
+    // The network says whose the volumes of a cluster are. A retained cluster has one without an owner.
+    resources.extend(inventory.volumes.iter().filter_map(|volume| {
+        let id = volumes::cluster_of_volume(&volume.name)?;
+        let network = inventory
+            .networks
+            .iter()
+            .find(|network| network.bridge.as_ref().is_some_and(|bridge| bridge.ends_with(id)));
+        let owner_uid = match network {
+            Some(network) => network.owner.as_ref().filter(is_ours)?.cluster_uid.as_str(),
+            None => Some(id).filter(|_| !is_shared)?,
+        };
+        Some(CreatedResource { kind: VOLUME, name: &volume.name, owner_uid })
+    }));
+    if !is_shared {
         let volumes = volumes_without_domain(inventory);
         resources.extend(volumes.map(|(name, owner_uid)| CreatedResource { kind: VOLUME, name, owner_uid }));
     }

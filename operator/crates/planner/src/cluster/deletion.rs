@@ -19,6 +19,8 @@ pub struct ClusterDeletion {
     /// The upgrades that the cluster created and that have no deletion timestamp.
     pub undeleted_upgrades: Vec<String>,
     pub upgrades: usize,
+    /// The volumes of the add-on `seedbed-csi` on the host.
+    pub volumes: Observed<Vec<String>>,
     /// Whether the network exists and belongs to the cluster.
     pub network: Observed<bool>,
     /// The number of Secrets and `ConfigMap`s of the cluster that have no deletion timestamp.
@@ -56,6 +58,13 @@ pub fn decide_deletion(observed: &ClusterDeletion) -> Decision {
     if observed.upgrades > 0 {
         return waiting(&crate::message::count(observed.upgrades, "ClusterUpgrade"));
     }
+    // They go before the network, whose metadata says whose they are.
+    match &observed.volumes {
+        _ if observed.retain => {}
+        Observed::Unknown(why) => return unknown(Reason::HostUnreachable, why),
+        Observed::Known(volumes) if volumes.is_empty() => {}
+        Observed::Known(volumes) => return Decision::Run(Effect::DeleteVolumes(volumes.clone())),
+    }
     match &observed.network {
         Observed::Unknown(why) => return unknown(Reason::HostUnreachable, why),
         Observed::Known(true) if observed.retain => return Decision::Run(Effect::DisownNetwork),
@@ -84,6 +93,7 @@ mod tests {
             machines: 2,
             undeleted_upgrades: vec!["next".into()],
             upgrades: 1,
+            volumes: Observed::Known(vec!["data".into()]),
             network: Observed::Known(true),
             undeleted_secrets: 5,
             secrets: 5,
@@ -106,6 +116,7 @@ mod tests {
             match effects.last() {
                 Some(Effect::DeleteMachines) => observed.undeleted_machines = 0,
                 Some(Effect::DeleteUpgrades(_)) => observed.undeleted_upgrades.clear(),
+                Some(Effect::DeleteVolumes(_)) => observed.volumes = Observed::Known(Vec::new()),
                 Some(Effect::DeleteNetwork) => observed.network = Observed::Known(false),
                 Some(Effect::DeleteSecrets) => observed.undeleted_secrets = 0,
                 _ => break,
@@ -116,6 +127,7 @@ mod tests {
             [
                 Effect::DeleteMachines,
                 Effect::DeleteUpgrades(vec!["next".into()]),
+                Effect::DeleteVolumes(vec!["data".into()]),
                 Effect::DeleteNetwork,
                 Effect::DeleteSecrets,
                 Effect::RemoveFinalizer
@@ -132,6 +144,7 @@ mod tests {
             machines: 0,
             undeleted_upgrades: Vec::new(),
             upgrades: 0,
+            volumes: Observed::Known(Vec::new()),
             network: Observed::Known(false),
             undeleted_secrets: 0,
             secrets: 1,

@@ -10,7 +10,8 @@ use seedbed_crds::{
 use serde::{Deserialize, Serialize};
 
 use crate::machine_template::{FileContents, Template};
-use crate::{former_endpoints, ipam, names};
+use crate::volumes::{Handle, Stored};
+use crate::{format, former_endpoints, ipam, names};
 
 /// The key of [`Contents`] in the snapshot's Secret.
 pub const CONTENTS_KEY: &str = "snapshot.json";
@@ -40,6 +41,9 @@ pub struct Contents {
     /// The disks that were left of machines which had lost another one. Only the snapshot before a restore has such.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rescued: Vec<RescuedDisk>,
+    /// The volumes and volume snapshots of the add-on `seedbed-csi`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub storage: BTreeMap<Handle, Stored>,
 }
 
 /// A disk from which no machine can start. A user can export it.
@@ -95,9 +99,26 @@ impl Member {
 }
 
 impl Contents {
+    pub fn to_json(&self) -> serde_json::Result<String> {
+        let is_plain =
+            self.storage.is_empty() && self.machines.iter().all(|member| member.spec.zone.is_none());
+        if is_plain { format::PLAIN_SNAPSHOT } else { format::SNAPSHOT }.to_json(self)
+    }
+
+    /// Returns what its volumes count for in a cluster that starts from it.
+    pub fn storage_bytes(&self) -> u64 {
+        self.storage.iter().map(|(handle, stored)| stored.cost(handle)).fold(0, u64::saturating_add)
+    }
+
     pub fn volumes(&self, snapshot_uid: &str) -> Vec<String> {
         let rescued = self.rescued.iter().map(|disk| disk.volume(snapshot_uid));
-        self.machines.iter().flat_map(|member| member.volumes(snapshot_uid)).chain(rescued).collect()
+        let storage = self.storage.keys().map(|handle| handle.copy(snapshot_uid));
+        self.machines
+            .iter()
+            .flat_map(|member| member.volumes(snapshot_uid))
+            .chain(rescued)
+            .chain(storage)
+            .collect()
     }
 
     /// Returns true if no cluster can start from the snapshot, because the control plane was lost before it was taken.
