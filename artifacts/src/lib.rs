@@ -9,6 +9,7 @@ mod catalog;
 mod error;
 mod fetch;
 mod hosts;
+mod own_program;
 mod pins;
 mod process;
 mod progress;
@@ -27,8 +28,8 @@ pub use self::{
     },
     error::Error,
     fetch::conda::prebuilt,
+    own_program::{OwnProgram, checkout},
     pins::pinned,
-    process::build_in_checkout,
     progress::{Progress, Reporter},
     session::Session,
     settings::{Owner, Patience, Settings},

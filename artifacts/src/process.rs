@@ -73,7 +73,7 @@ pub(crate) fn assemble(
 }
 
 /// Builds one of Seedbed's own programs, and returns its path.
-pub fn build_in_checkout(session: &Session<'_>, checkout: &Path, program: &str) -> Result<PathBuf> {
+pub(crate) fn build_in_checkout(session: &Session<'_>, checkout: &Path, program: &str) -> Result<PathBuf> {
     let mut command = as_owner(session, checkout.join("scripts/build"));
     run_script(session, &format!("the build of {program}"), command.arg(program))
 }

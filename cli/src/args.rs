@@ -306,7 +306,7 @@ pub(crate) enum AddonCommand {
     /// Download or build the images of add-ons, and make them available to all clusters of the instance.
     Load {
         /// The add-ons to load: `acme`, `cert-manager`, `cilium`, `flannel`, `kube-network-policies`, `local-path-provisioner`,
-        /// `metallb`, `metrics-server` or `traefik`.
+        /// `metallb`, `metrics-server`, `seedbed-csi`, `snapshot-controller` or `traefik`.
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
     },

@@ -2,7 +2,7 @@
 
 use std::{env, path::Path};
 
-use seedbed_artifacts::{self as artifacts, Owner, Session, Settings};
+use seedbed_artifacts::{self as artifacts, OwnProgram, Owner, Session, Settings};
 use seedbed_packages::{Machines, Needs};
 use seedbed_seed::MachineType;
 use tempfile::TempDir;
@@ -34,6 +34,10 @@ impl Provider {
     /// Returns the directory of the files that come with the program.
     pub(crate) fn files(&self) -> &Path {
         self.files.path()
+    }
+
+    pub(crate) fn own_program(&self, name: &'static str) -> Result<OwnProgram, Error> {
+        Ok(OwnProgram::find(&self.settings, name)?)
     }
 
     pub(crate) fn get<T: Send>(

@@ -108,8 +108,26 @@ fn scripts_have_branches_for_the_addons() {
     assert!(special.is_subset(&names(|_| true)), "{special:?}");
     // The default branch installs a chart of the installer image, which these add-ons do not have.
     assert!(special.is_superset(&names(|addon| !addon.has_images())), "{special:?}");
-    let has_own_script = |addon: BuiltInAddon| path(BUILD_SCRIPT).with_file_name(addon.name()).exists();
+    let has_own_script = |addon: BuiltInAddon| {
+        addon == BuiltInAddon::Csi || path(BUILD_SCRIPT).with_file_name(addon.name()).exists()
+    };
     assert_eq!(branches(&build), names(|addon| addon.has_images() && !has_own_script(addon)));
+}
+
+#[test]
+fn all_parts_of_the_csi_driver_have_the_same_names() {
+    use seedbed_planner::volumes::{DRIVER, IMAGE};
+    let chart = |file: &str| format!("{OWN_CHARTS_AND_VALUES}/{file}.yaml");
+    for (file, name) in [
+        ("images/csi-image".to_owned(), IMAGE),
+        (chart("seedbed-csi/templates/node"), IMAGE),
+        (chart("seedbed-csi/templates/classes"), DRIVER),
+        (chart("snapshot-controller/templates/class"), DRIVER),
+        ("csi/src/server.rs".to_owned(), DRIVER),
+        (INSTALL_SCRIPT.to_owned(), DRIVER),
+    ] {
+        assert!(read(&file).contains(name), "{file} does not have {name}");
+    }
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::upgrade_checks::preserve_unknown_fields;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = ("self.name == 'acme' || self.name == 'longhorn' || has(self.chart) || has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']", "name must be acme, cert-manager, kube-network-policies, local-path-provisioner, longhorn, metallb, metrics-server or traefik; for another add-on, set chart or manifest"),
+    validation = ("self.name == 'seedbed-csi' || self.name == 'snapshot-controller' || self.name == 'acme' || self.name == 'longhorn' || has(self.chart) || has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies', 'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']", "name must be acme, cert-manager, kube-network-policies, local-path-provisioner, longhorn, metallb, metrics-server, seedbed-csi, snapshot-controller or traefik; for another add-on, set chart or manifest"),
     validation = ("!has(self.version) || has(self.chart)", "version requires chart: the built-in add-ons have a fixed version"),
     validation = ("!has(self.version) || !has(self.chart) || self.chart.startsWith('oci://')", "version requires a chart with an oci:// URL: any other URL already refers to one version of a chart"),
     validation = ("!has(self.manifest) || !has(self.chart) && !has(self.values)", "manifest cannot be combined with chart or values: remove them, or remove manifest")
@@ -23,7 +23,8 @@ pub struct Addon {
     /// `kube-network-policies` enforces NetworkPolicies with `cni.type: Bridge`. `local-path-provisioner` provides
     /// volumes on the nodes' disks. `metallb` implements Services of type `LoadBalancer`. `metrics-server` provides
     /// metrics for `kubectl top` and autoscalers. `traefik` serves Ingresses and Gateway routes, and needs a load
-    /// balancer implementation such as `metallb`.
+    /// balancer implementation such as `metallb`. `seedbed-csi` provides volumes that move between nodes, and
+    /// `snapshot-controller` adds `VolumeSnapshots`.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
     /// The URL of any other chart, such as `oci://registry.example/charts/web` or

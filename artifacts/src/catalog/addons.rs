@@ -12,6 +12,7 @@ use crate::{
     cache::{self, Entry, name_of},
     error::{Error, Result},
     fetch::{conda::Packages, images},
+    own_program::OwnProgram,
     pins::pinned,
     process::{assemble, compile},
     session::Session,
@@ -34,11 +35,13 @@ pub enum Addon {
     LocalPathProvisioner,
     MetalLb,
     MetricsServer,
+    Csi,
+    SnapshotController,
     Traefik,
 }
 
 impl Addon {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 11] = [
         Self::Acme,
         Self::CertManager,
         Self::Cilium,
@@ -47,6 +50,8 @@ impl Addon {
         Self::LocalPathProvisioner,
         Self::MetalLb,
         Self::MetricsServer,
+        Self::Csi,
+        Self::SnapshotController,
         Self::Traefik,
     ];
     /// Those of the sample cluster.
@@ -97,6 +102,11 @@ impl Addon {
             Self::MetricsServer => {
                 ("metrics-server", &[("registry.k8s.io/metrics-server/metrics-server", "METRICS_SERVER")])
             }
+            Self::Csi => ("seedbed-csi", &[]),
+            Self::SnapshotController => (
+                "snapshot-controller",
+                &[("registry.k8s.io/sig-storage/snapshot-controller", "SNAPSHOT_CONTROLLER")],
+            ),
             Self::Traefik => ("traefik", &[("docker.io/library/traefik", "TRAEFIK")]),
         }
     }
@@ -119,6 +129,14 @@ impl FromStr for Addon {
 /// Returns the folder with `images/*.tar` and `images.txt` of an add-on. Images that are built here have their official names too.
 pub fn addon_images(session: &Session<'_>, addon: Addon) -> Result<PathBuf> {
     let (name, parts) = addon.facts();
+    if addon == Addon::Csi {
+        // Tests and `make dist` have built all programs beside the plugin, with features and a profile of their own.
+        let built = std::env::var_os("SEEDBED_PLUGIN")
+            .map(|plugin| Path::new(&plugin).with_file_name(name))
+            .filter(|path| path.is_file());
+        let program = built.map_or_else(|| OwnProgram::find(session.settings, name)?.path(session), Ok)?;
+        return assemble(session, "csi-image", &[&program]);
+    }
     let version = pinned(parts.first().map_or("", |(_, key)| key))?;
     // The tags of Pebble's images have no "v".
     let prefix = if addon == Addon::Acme { "v" } else { "" };

@@ -61,8 +61,16 @@ pub fn chart(session: &Session<'_>, name: &str) -> Result<PathBuf> {
     };
     let copy_from_module = |folder: &Path, _: &Path| {
         let source = compile(session, "go-source", &[chart.module, version])?;
-        for file in files_below(&source.join(chart.folder))? {
-            let Some(to) = file.strip_prefix(&source).ok().and_then(|path| chart.place(path, folder)) else {
+        // A module can be a directory of its repository.
+        let (first, rest) = chart.folder.split_once('/').unwrap_or_default();
+        let is_nested = chart.module.contains(&format!("{}/{first}/", chart.repository));
+        let source = source.join(if is_nested { rest } else { chart.folder });
+        for file in files_below(&source)? {
+            let Some(to) = file
+                .strip_prefix(&source)
+                .ok()
+                .and_then(|path| chart.place(&Path::new(chart.folder).join(path), folder))
+            else {
                 continue;
             };
             to.parent().map(cache::create_dir).transpose()?;

@@ -94,8 +94,10 @@ fn missing_image_does_not_block_other_addons() {
     let sandbox = Sandbox::with_go();
     sandbox
         .skopeo(r#"echo "$*" | grep -q rancher/"#, "toomanyrequests: You have reached your pull rate limit");
-    let results =
-        sandbox.run(|session| Ok(Addon::ALL.map(|addon| (addon, addon_images(session, addon))))).unwrap();
+    let downloaded = Addon::ALL.into_iter().filter(|addon| *addon != Addon::Csi);
+    let results = sandbox
+        .run(|session| Ok(downloaded.map(|addon| (addon, addon_images(session, addon))).collect::<Vec<_>>()))
+        .unwrap();
     for (addon, result) in results {
         assert_eq!(result.is_err(), addon == Addon::LocalPathProvisioner, "{result:?}");
     }

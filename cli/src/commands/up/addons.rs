@@ -89,7 +89,9 @@ fn get(
     let send = |folder| folders.send(folder).map_err(|_| artifacts::Error::Cancelled);
     let Installer { folder, missing } = artifacts::installer(session, version)?;
     send(folder)?;
-    let is_unused = |chart: &str| chart.parse().is_ok_and(|addon: Addon| !addons.contains(&addon));
+    let is_unused = |chart: &str| {
+        chart == "snapshot-crds" || chart.parse().is_ok_and(|addon: Addon| !addons.contains(&addon))
+    };
     let mut is_complete = missing.iter().all(|(chart, _)| is_unused(chart));
     for (name, error) in missing {
         console.print_step(

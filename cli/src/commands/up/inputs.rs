@@ -1,11 +1,8 @@
 //! Gets what `up` needs before it starts the instance: packages, releases and Seedbed's own programs.
 
-use std::{
-    env, fs,
-    path::{Path, PathBuf},
-};
+use std::{fs, path::PathBuf};
 
-use seedbed_artifacts::{self as artifacts, Session};
+use seedbed_artifacts::{self as artifacts, OwnProgram, Session};
 use seedbed_packages::Needs;
 use seedbed_seed::{Instance, LibvirtMode, installed_registry};
 
@@ -14,7 +11,6 @@ use crate::{
     bundled,
     console::Console,
     error::Error,
-    privileges::find_on_path,
     provider::{self, Provider},
     releases::{Wanted, warn_if_untested},
 };
@@ -50,8 +46,6 @@ pub(super) struct Request<'a> {
     pub(super) instance: &'a Instance,
     pub(super) args: &'a UpArgs,
     pub(super) provider: &'a Provider,
-    /// The path of this program.
-    pub(super) plugin: &'a Path,
     pub(super) console: &'a Console,
 }
 
@@ -73,16 +67,20 @@ impl Request<'_> {
             warn_if_untested(wanted, console);
         }
         provider::install(
-            Needs { build: self.checkout().is_some(), images: !versions.is_empty(), ..needs },
+            Needs { build: artifacts::checkout().is_some(), images: !versions.is_empty(), ..needs },
             console,
         )?;
         let operator = match &args.operator_binary {
-            Some(path) => Some(Program::Installed(path.canonicalize().map_err(Error::file("read", path))?)),
-            None => (!args.no_operator).then(|| self.program("seedbed-operator")).transpose()?,
+            Some(path) => {
+                Some(OwnProgram::Installed(path.canonicalize().map_err(Error::file("read", path))?))
+            }
+            None => (!args.no_operator).then(|| self.provider.own_program("seedbed-operator")).transpose()?,
         };
-        let simulator = (mode == LibvirtMode::None).then(|| self.program("seedbed-simulator")).transpose()?;
+        let simulator = (mode == LibvirtMode::None)
+            .then(|| self.provider.own_program("seedbed-simulator"))
+            .transpose()?;
         let own_programs = |session: &Session<'_>| {
-            let path = |program: Option<Program>| program.map(|program| program.path(session)).transpose();
+            let path = |program: Option<OwnProgram>| program.map(|program| program.path(session)).transpose();
             Ok((path(operator)?, path(simulator)?))
         };
         let others = |session: &Session<'_>| self.releases(session, mode, pack, &versions, kept);
@@ -134,43 +132,6 @@ impl Request<'_> {
             simulator: None,
             registry,
         })
-    }
-
-    /// Returns the checkout that `make up` names, or that cargo has built this program in.
-    fn checkout(&self) -> Option<PathBuf> {
-        let above = || {
-            self.plugin
-                .ancestors()
-                .nth(3)
-                .filter(|dir| dir.join("images/versions.env").is_file())
-                .map(Path::to_owned)
-        };
-        env::var_os("SEEDBED_CHECKOUT").map(PathBuf::from).or_else(above)
-    }
-
-    /// Returns one of Seedbed's programs: that of the checkout, or else the one that was installed with this one.
-    fn program(&self, name: &'static str) -> Result<Program, Error> {
-        if let Some(checkout) = self.checkout() {
-            return Ok(Program::InCheckout(checkout, name));
-        }
-        let beside = Some(self.plugin.with_file_name(name)).filter(|path| path.is_file());
-        beside.or_else(|| find_on_path(name)).map(Program::Installed).ok_or_else(|| {
-            Error::message(format!("{name} not found next to {} or on the PATH: install the Seedbed package, or add {name} to your `cargo install` command", self.plugin.display()))
-        })
-    }
-}
-
-enum Program {
-    InCheckout(PathBuf, &'static str),
-    Installed(PathBuf),
-}
-
-impl Program {
-    fn path(self, session: &Session<'_>) -> Result<PathBuf, artifacts::Error> {
-        match self {
-            Self::InCheckout(checkout, name) => artifacts::build_in_checkout(session, &checkout, name),
-            Self::Installed(path) => Ok(path),
-        }
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) async fn up(
     console.go_live();
     let plugin = env::current_exe().map_err(Error::file("read", "/proc/self/exe"))?;
     let provider = Provider::new(console)?;
-    let inputs = Request { instance, args, provider: &provider, plugin: &plugin, console }.gather(needs)?;
+    let inputs = Request { instance, args, provider: &provider, console }.gather(needs)?;
     let local = start_instance(instance, args, &inputs, &services, plugin, &provider, console)?;
     drop(provider);
     let seed = SeedCluster::of_instance(instance)?.with_kubeconfig(kubeconfig.map(Path::to_owned));

@@ -71,6 +71,13 @@ pub fn desired(cluster: &DevClusterSpec, version: Version, node_cidr: Option<Ipv
     // With cert-manager, acme has a ClusterIssuer, which the API server accepts only once cert-manager runs.
     let cert_manager = cluster.addons.iter().position(|addon| addon.name == BuiltInAddon::CertManager.name());
     let has_issuer = |addon: &Addon| cert_manager.is_some() && addon.built_in() == Some(BuiltInAddon::Acme);
+    // seedbed-csi leaves the default StorageClass to these, also if they are added later.
+    let has_default_class = cluster.addons.iter().any(|addon| {
+        matches!(
+            BuiltInAddon::named(&addon.name),
+            Some(BuiltInAddon::LocalPathProvisioner | BuiltInAddon::Longhorn)
+        )
+    });
     let mut ordered: Vec<_> = cluster.addons.iter().enumerate().collect();
     ordered.sort_by_key(|(index, addon)| {
         (Some(*index).max(cert_manager.filter(|_| has_issuer(addon))), has_issuer(addon))
@@ -81,6 +88,8 @@ pub fn desired(cluster: &DevClusterSpec, version: Version, node_cidr: Option<Ipv
             (&addon.name, addon.release_namespace()),
             if WITH_ADDRESSES.contains(&addon.name.as_str()) {
                 with_addresses(json!(addon))
+            } else if addon.built_in() == Some(BuiltInAddon::Csi) {
+                json!([addon, has_default_class])
             } else if has_issuer(addon) {
                 json!([addon, BuiltInAddon::CertManager.name()])
             } else {

@@ -42,7 +42,7 @@ pub(crate) fn claims_without_driver(inventory: &Inventory) -> Vec<Finding> {
         let mode = shared.next().filter(|_| class.value["provisioner"] == LOCAL_PATH)?.as_str()?;
         Some(claim.finding(
             format!("StorageClass {} provisions node-local volumes, which do not support {mode}", class.name()),
-            "use ReadWriteOnce, or install a driver for shared volumes with `chart:` in spec.addons of the DevCluster",
+            "use ReadWriteOnce, or add `- name: seedbed-csi` to spec.addons of the DevCluster and use the StorageClass seedbed-shared",
         ))
     };
     let pending =
