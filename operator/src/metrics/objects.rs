@@ -62,7 +62,7 @@ impl Objects {
         })
     }
 
-    fn clusters(&self) -> [Family; 3] {
+    fn clusters(&self) -> [Family; 4] {
         let mut info = Family::gauge(
             "seedbed_devcluster_info",
             "DevClusters with their version and host; always 1.",
@@ -78,9 +78,26 @@ impl Objects {
             "Time from the creation of a DevCluster until it was first Ready.",
             &["name", "namespace"],
         );
+        let mut volumes = Family::gauge(
+            "seedbed_devcluster_volume_bytes",
+            "The size of each volume of the add-on seedbed-csi, and the amount of data in each volume snapshot.",
+            &["handle", "name", "namespace", "state", "used_by"],
+        );
         for_each(&self.clusters, |cluster, namespace, name| {
             info.add([cluster.host().unwrap_or_default(), name, namespace, &cluster.spec.version], 1.0);
             let Some(status) = &cluster.status else { return };
+            for volume in &status.volumes {
+                volumes.add(
+                    [
+                        &volume.handle,
+                        name,
+                        namespace,
+                        volume.state(),
+                        volume.used_by.as_deref().unwrap_or_default(),
+                    ],
+                    float(volume.bytes),
+                );
+            }
             if let Some(cause) = unwell_because(&status.conditions) {
                 let since = float(cause.last_transition_time.0.as_second());
                 unwell.add([name, namespace, &cause.reason, &cause.type_], since);
@@ -90,7 +107,7 @@ impl Objects {
                     .add([name, namespace], float((ready.0.as_second() - created.0.as_second()).max(0)));
             }
         });
-        [info, unwell, time_to_ready]
+        [info, unwell, time_to_ready, volumes]
     }
 
     fn machines_and_pools(&self) -> [Family; 4] {

@@ -3,8 +3,9 @@
 use console::{Alignment, measure_text_width, pad_str, style};
 use kube::ResourceExt as _;
 use seedbed_crds::{
-    ClusterUpgrade, Condition, DevCluster, DevMachine, MachineAddressType, NodePool,
+    ClusterUpgrade, Condition, DevCluster, DevMachine, MachineAddressType, NodePool, VolumeStatus,
     conditions::{Reason, condition},
+    quantity::display,
 };
 use serde_json::json;
 use termtree::Tree;
@@ -119,6 +120,9 @@ impl Family {
                     .with_leaves(machines(Some(&pool.name_any()))),
             );
         }
+        if !status.volumes.is_empty() {
+            tree.push(Tree::new("volumes".to_owned()).with_leaves(status.volumes.iter().map(volume)));
+        }
         for upgrade in &self.upgrades {
             let status = upgrade.status.clone().unwrap_or_default();
             let details = [
@@ -163,6 +167,7 @@ impl Family {
             .or_else(|| first(&upgrades, condition::SUCCEEDED, &["Unknown"]))
             .or_else(|| first(&parts, condition::READY, &["False", "Unknown"]))
             .or_else(|| first(whole, condition::ADDONS_READY, &["False"]))
+            .or_else(|| first(whole, condition::VOLUMES_READY, &["False"]))
             .or_else(|| first(whole, condition::WORKLOADS_SUPPORTED, &["False"]))
             .or_else(|| first(whole, condition::OIDC_READY, &["False"]))
             .or_else(|| first(whole, condition::VERSION_DRIFT, &["True"]))
@@ -184,6 +189,18 @@ fn machine(machine: &DevMachine) -> Tree<String> {
             machine.spec.zone.as_ref().map(|zone| format!("zone {zone}")),
         ],
     )
+}
+
+fn volume(volume: &VolumeStatus) -> Tree<String> {
+    let user = volume.used_by.as_deref().unwrap_or("not claimed");
+    let nodes =
+        if volume.nodes.is_empty() { String::new() } else { format!(", on {}", volume.nodes.join(" and ")) };
+    Tree::new(format!(
+        "{}{TAB}{}{TAB}{}, {user}{nodes}",
+        volume.handle,
+        volume.state(),
+        display(volume.bytes.next_multiple_of(1 << 20))
+    ))
 }
 
 fn line(

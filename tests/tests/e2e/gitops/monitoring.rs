@@ -62,9 +62,11 @@ pub fn break_node(t: &Terminal, prometheus: &Prometheus) {
         Ok(cluster)
     });
     print_progress(&format!("the reason is {}", cluster.label("reason")));
-    t.wait_for(180, "every panel has data, except those of upgrades and cluster pools", || {
+    t.wait_for(180, "every panel has data, except those of upgrades, cluster pools and volumes", || {
         have_data(prometheus, |query| {
-            !query.contains(UPGRADE_METRICS) && !query.contains(CLUSTER_POOL_METRICS)
+            !query.contains(UPGRADE_METRICS)
+                && !query.contains(CLUSTER_POOL_METRICS)
+                && !query.contains("seedbed_devcluster_volume_")
         })
     });
     t.wait_for(480, "the alert fires", || {
