@@ -93,9 +93,14 @@ pub(crate) async fn load_images(
     let Some(instance) = &seed.instance else { return Ok(()) };
     let networks = [(CniType::Cilium, BuiltInAddon::Cilium), (CniType::Flannel, BuiltInAddon::Flannel)];
     let network = networks.into_iter().filter_map(|(type_, addon)| blueprint.has_cni(type_).then_some(addon));
+    // A packed release has these, and its computer may not reach any source.
+    let is_loaded = |addon| {
+        matches!(addon, BuiltInAddon::Csi | BuiltInAddon::SnapshotController)
+            && instance.has_archive(&format!("{}.tar", addon.name()))
+    };
     let names: Vec<String> = network
         .chain(blueprint.addons().filter_map(BuiltInAddon::named).filter(|addon| !addon.is_pod_network()))
-        .filter(|addon| addon.has_images() && !BuiltInAddon::DEFAULTS.contains(addon))
+        .filter(|addon| addon.has_images() && !BuiltInAddon::DEFAULTS.contains(addon) && !is_loaded(*addon))
         .map(|addon| addon.name().to_owned())
         .collect();
     if !names.is_empty()

@@ -66,8 +66,12 @@ fn load_from_sources(
     load: impl Fn(&Path) -> Result<(), Error>,
 ) -> Result<bool, Error> {
     let provider = Provider::new(console)?;
-    let addons: Vec<Addon> =
-        Addon::OF_SAMPLE.into_iter().chain(has_policies.then_some(Addon::NetworkPolicies)).collect();
+    // No registry has the image of seedbed-csi, so nodes could not pull it themselves.
+    let addons: Vec<Addon> = Addon::OF_SAMPLE
+        .into_iter()
+        .chain(has_policies.then_some(Addon::NetworkPolicies))
+        .chain([Addon::Csi])
+        .collect();
     // One session, so that it remembers which servers cannot be reached. Only this thread is root and may write to the instance.
     let (sender, folders) = std::sync::mpsc::channel();
     thread::scope(|scope| {
@@ -103,7 +107,7 @@ fn get(
         match artifacts::addon_images(session, addon) {
             Ok(folder) => send(folder)?,
             Err(error) => {
-                is_complete = false;
+                is_complete &= addon == Addon::Csi;
                 let name = addon.name();
                 console.print_step("warning", &format!(
                     "the images of {name} are missing: {error}. The other add-ons work without them. To add them, run \

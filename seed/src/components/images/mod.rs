@@ -107,7 +107,7 @@ impl Instance {
     /// images.
     pub fn load_archives(&self, settings: &Settings, dir: &Path) -> Result<Vec<String>> {
         let _lock = self.lock_images(|| {})?;
-        let record = self.user_dir().join("loaded-archives.json");
+        let record = self.archives_record();
         let mut loaded: BTreeMap<String, String> = files::read_json(&record)?.unwrap_or_default();
         let mut names = Vec::new();
         for archive in archives_in(dir)? {
@@ -120,6 +120,15 @@ impl Instance {
             }
         }
         Ok(names)
+    }
+
+    /// Returns true if [`Self::load_archives`] has loaded a file with this name.
+    pub fn has_archive(&self, name: &str) -> bool {
+        matches!(files::read_json::<BTreeMap<String, String>>(&self.archives_record()), Ok(Some(loaded)) if loaded.contains_key(name))
+    }
+
+    fn archives_record(&self) -> PathBuf {
+        self.user_dir().join("loaded-archives.json")
     }
 }
 

@@ -72,7 +72,7 @@ pub fn cargo_install(computer: &mut Computer) {
         t.command("cargo install --quiet --locked --debug --root root/usr --target-dir")
             .arg(target_dir().join("dist/install"))
             .args(["--git", &format!("file://{}", repository_root().display())])
-            .words("seedbed-cli seedbed-operator")
+            .words("seedbed-cli seedbed-operator seedbed-csi")
             .run();
         user.seedbed("up --contexts --no-addons --pack").arg(dist.dir.join(&dist.pack)).run();
         wait_for_nodes(user);
