@@ -128,6 +128,11 @@ conformance: build-packages ## Run Kubernetes' conformance tests on container ma
 	@cargo build --quiet --locked --package seedbed-cli --package seedbed-operator
 	@tests/conformance/run
 
+.PHONY: conformance-storage
+conformance-storage: build-packages ## Run Kubernetes' external storage tests for seedbed-csi (run it as root; CLASS=seedbed-shared FOCUS=regular expression)
+	@cargo build --quiet --locked --package seedbed-cli --package seedbed-operator --package seedbed-csi
+	@STORAGE="$${CLASS:-seedbed}" tests/conformance/run
+
 SEEDS ?= 1000
 FROM ?= 0
 IN_SIM := --quiet --locked --profile sim --package seedbed-simulation
@@ -187,6 +192,10 @@ bench-upgrade: build-packages ## Measure how long an upgrade and its rollback ta
 .PHONY: bench-snapshot
 bench-snapshot: build-packages ## Measure how long a snapshot, a restore, a clone and a wake-up take, compared with a new cluster
 	@hack/test --case 'benchmark: create, restore, clone and wake'
+
+.PHONY: bench-volumes
+bench-volumes: build-packages ## Measure the volumes of seedbed-csi, compared with those of local-path-provisioner
+	@hack/test --case 'benchmark: volumes'
 
 export CLUSTERS WORKERS
 .PHONY: bench-scale

@@ -4,8 +4,8 @@ use crate::harness::{Case, Installed, Leaves, Needs, Suite, Work};
 use crate::{
     access, action, addons, charts, commands, control_plane_settings, creation, data_loss, deletion, disks,
     docs, gitops, high_availability, hypervisor, images, install, instances, manifests, memory, mishaps,
-    network_policies, networks, outages, pod_networks, pools, secrets, settings, snapshots, takeover,
-    upgrades, user_data, workers, workloads,
+    network_policies, networks, outages, pod_networks, pools, secrets, settings, snapshots, storage,
+    takeover, upgrades, user_data, workers, workloads,
 };
 
 /// Each entry has its suites, its name, what it needs, what it leaves, and its function.
@@ -56,6 +56,7 @@ fn functions() -> Vec<Case> {
         [Short, Containers, Emulated] "images: pods run what was loaded", Sample, AsFound => images::pods_run_what_was_loaded;
         [Short, Containers, Emulated] "images: machines only read the registry", Sample, AsFound => images::machines_only_read_the_registry;
         [Short, Snapshots] "snapshots: a restore and a clone have the saved data", Addons, AsFound => snapshots::restore_and_clone_have_the_data;
+        [Short, Storage] "storage: a volume fills up and follows its pod", Addons, AsFound => storage::volume_follows_its_pod;
         [Short, Containers] "data: a volume survives changes of its worker", Addons, ChangedClusters => user_data::volume_survives_changes_of_its_worker;
         [Containers] "images: a node that joins later gets them", Sample, AsFound => images::later_node_gets_them;
         [Containers] "instances: do not reach each other", Sample, AsFound => instances::do_not_reach_each_other;
@@ -124,6 +125,11 @@ fn alone() -> Vec<Case> {
         [Networks] "Cilium: your own installation works in a clone, and its failure is named", Instance => networks::own_plugin::is_cloned_and_reported;
         [Networks] "clones: stored API addresses lead to the clone, with Flannel", Instance => networks::former_endpoints::lead_to_the_clone;
         [Networks] "ACME: an Ingress gets its certificate, also in a clone and after an upgrade", Instance => networks::acme::ingress_gets_its_certificate;
+        [Storage] "storage: PostgreSQL keeps its rows when its nodes change", Instance => storage::postgres::survives_its_nodes;
+        [Storage] "storage: PostgreSQL keeps its rows in snapshots and clones", Instance => storage::postgres::survives_snapshots;
+        [Storage] "storage: zones, shared volumes and limits", Instance => storage::limits::hold;
+        [Emulated] "storage: volumes work on virtual machines", Instance => storage::work_on_virtual_machines;
+        [Bench] "benchmark: volumes", Instance => storage::benchmark::compare_with_local_path;
         [Team] "charts: an operator in a cluster manages two remote hosts", BareInstance => charts::operator_manages_two_remote_hosts;
         [Tutorial] "docs: the tutorial prints what its page shows", Nothing => docs::tutorial::prints_what_its_page_shows;
         [Containers] "docs: the quick start works", Nothing => docs::quick_start::works;

@@ -44,6 +44,7 @@ mod pools;
 mod secrets;
 mod settings;
 mod snapshots;
+mod storage;
 mod takeover;
 mod terminal;
 mod upgrades;

@@ -22,6 +22,7 @@ pub enum Suite {
     Commands,
     Snapshots,
     Networks,
+    Storage,
     Team,
     Install,
     Fresh,
