@@ -18,7 +18,7 @@ use crate::{
     simulated,
 };
 
-const CREATE: &str = "cluster create a --version 1.35 --workers 1 --no-default-addons";
+const CREATE: &str = "cluster create a --version 1.35 --workers 1 --zones 1 --no-default-addons";
 const DELETE: &str = "cluster delete a";
 const CREATE_POOL: &str = "pool create ci --version 1.35 --no-default-addons";
 const DELETE_POOL: &str = "pool delete ci";
@@ -44,7 +44,7 @@ const NETWORK: &[&str] = &["/spec/network"];
 const VERSIONS: &[&str] = &["/spec/version", "VersionDrift"];
 const EXISTS: Option<&str> = Some("already exists");
 
-const ROWS: [Row; 22] = [
+const ROWS: [Row; 26] = [
     Row {
         command: "upgrade start a --version 1.36 --soak 1s",
         setup: &[],
@@ -133,6 +133,10 @@ const ROWS: [Row; 22] = [
         fields: NETWORK,
         ..ON_CLUSTER
     },
+    Row { command: "zone halt a a", after: &["zone start a a"], fields: POWER, ..ON_CLUSTER },
+    Row { command: "zone start a a", before: &["zone halt a a"], fields: POWER, ..ON_CLUSTER },
+    Row { command: "zone isolate a a", after: &["zone rejoin a a"], fields: NETWORK, ..ON_CLUSTER },
+    Row { command: "zone rejoin a a", before: &["zone isolate a a"], fields: NETWORK, ..ON_CLUSTER },
     Row { command: "node kill a-workers-0", ..ON_CLUSTER },
     Row { command: "node reboot a-workers-0", ..ON_CLUSTER },
     Row {
