@@ -100,6 +100,26 @@ impl Kinds {
         kinds
     }
 
+    /// Returns the built-in kinds, and those of a CSI driver with snapshots.
+    pub fn with_storage() -> Self {
+        let mut kinds = Self::builtin();
+        for (group, kind, plural, namespaced) in [
+            ("", "PersistentVolumeClaim", "persistentvolumeclaims", true),
+            ("storage.k8s.io", "StorageClass", "storageclasses", false),
+            ("storage.k8s.io", "VolumeAttachment", "volumeattachments", false),
+            ("snapshot.storage.k8s.io", "VolumeSnapshot", "volumesnapshots", true),
+            ("snapshot.storage.k8s.io", "VolumeSnapshotContent", "volumesnapshotcontents", false),
+        ] {
+            let is_custom = group.starts_with("snapshot.");
+            kinds.add(Kind {
+                is_custom,
+                has_generation: is_custom,
+                ..Self::custom(group, "v1", kind, plural, namespaced)
+            });
+        }
+        kinds
+    }
+
     /// Returns a custom kind with a status subresource.
     pub fn custom(
         group: &'static str,

@@ -22,7 +22,7 @@ pub(crate) fn new(
     configuration: &str,
     now: Timestamp,
 ) -> Store {
-    let mut store = Store::new(Kinds::builtin(), seed);
+    let mut store = Store::new(Kinds::with_storage(), seed);
     for name in ["default", "kube-node-lease", "kube-public", "kube-system"] {
         create_if_missing(&mut store, "namespaces", "", json!({"metadata": {"name": name}}), now);
     }

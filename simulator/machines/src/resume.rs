@@ -79,7 +79,7 @@ impl SimulatedMachines {
                     first.etcd.add(job.address);
                     (cluster.etcd, cluster.api) = (first.etcd, first.api);
                 } else {
-                    let mut store = Store::new(Kinds::builtin(), &job.token);
+                    let mut store = Store::new(Kinds::with_storage(), &job.token);
                     store.restore(&etcd, timers.now().as_second().unsigned_abs());
                     cluster.etcd = Etcd::new(job.address);
                     cluster.api =

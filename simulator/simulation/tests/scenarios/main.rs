@@ -12,5 +12,6 @@ mod soaks;
 mod takeover;
 mod upgrade_matrix;
 mod upgrades;
+mod volumes;
 mod whole_operator;
 mod workload_objects;

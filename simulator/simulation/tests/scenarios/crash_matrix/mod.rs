@@ -9,6 +9,7 @@ mod crash_injector;
 mod effect_tracker;
 mod run;
 mod scenarios;
+mod volumes;
 
 use std::collections::BTreeSet;
 
@@ -81,6 +82,7 @@ fn every_effect_is_reached_by_a_scenario() {
         reached.extend(report.reached);
     }
     reached.extend(cluster_pools::reached());
+    reached.extend(volumes::reached());
     let missing: Vec<String> = seedbed_planner::all_effects()
         .iter()
         .map(|(kind, name)| format!("{kind} {name}"))

@@ -1,0 +1,127 @@
+//! The volumes of the add-on `seedbed-csi` as a part of their cluster.
+
+pub mod child;
+mod random_runs;
+
+use std::time::Duration;
+
+use child::{claim, create_claim, create_with_addon, on_host};
+use seedbed_simulation::harness::{VERSION, condition, environment, is_ready, reason, until};
+use seedbed_simulation::objects::{clone, cluster, restore, snapshot};
+use seedbed_simulation::{Environment, Operator};
+use serde_json::json;
+use tokio::time::sleep;
+
+/// Returns a Ready cluster with a volume of 1Gi, and its snapshot `first`.
+async fn with_volume() -> (Environment, Operator) {
+    let env = environment();
+    let operator = env.start_operator();
+    create_with_addon(&env, 0);
+    until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
+    create_claim(&env, claim("data", "plain"));
+    sleep(Duration::from_mins(1)).await;
+    child::bind(&env);
+    env.create(snapshot("first", "demo")).unwrap();
+    until(&env, "the snapshot", async |env| is_ready(env, "ClusterSnapshot", "first")).await;
+    assert_eq!(on_host(&env).len(), 1);
+    (env, operator)
+}
+
+fn orphans(env: &Environment) -> String {
+    env.get("HypervisorHost", "local").unwrap()["status"]["orphans"].to_string()
+}
+
+#[tokio::test(start_paused = true)]
+async fn clone_waits_for_room_and_gets_the_same_handles() {
+    let (env, _operator) = with_volume().await;
+    let handle = on_host(&env).remove(0);
+    env.patch_spec("HypervisorHost", "local", &json!({"storagePerCluster": "512Mi"})).unwrap();
+    let [cluster, _] = clone("try", "first", VERSION, 0);
+    env.create(cluster).unwrap();
+    until(&env, "refused", async |env| {
+        condition(env, "DevCluster", "try", "Stalled").2.contains("storagePerCluster")
+    })
+    .await;
+    env.patch_spec("HypervisorHost", "local", &json!({"storagePerCluster": null})).unwrap();
+    // Its spec does not have the add-on.
+    until(&env, "its volume", async |env| {
+        env.get("DevCluster", "try").unwrap()["status"]["volumes"][0]["usedBy"] == "default/data"
+    })
+    .await;
+    assert_eq!(on_host(&env), [handle.clone(), handle]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn undo_snapshot_has_the_later_volumes() {
+    let (env, _operator) = with_volume().await;
+    create_claim(&env, claim("later", "plain"));
+    sleep(Duration::from_mins(1)).await;
+    let both = on_host(&env);
+    env.create(restore("back", "demo", "first")).unwrap();
+    until(&env, "restored", async |env| reason(env, "ClusterRestore", "back", "Succeeded") == "Restored")
+        .await;
+    assert_eq!((both.len(), on_host(&env).len()), (2, 1));
+    env.create(restore("forth", "demo", child::name(&env.list("ClusterSnapshot")[0]))).unwrap();
+    until(&env, "undone", async |env| reason(env, "ClusterRestore", "forth", "Succeeded") == "Restored")
+        .await;
+    assert_eq!(on_host(&env), both);
+}
+
+#[tokio::test(start_paused = true)]
+async fn final_snapshot_has_the_volumes() {
+    let (env, _operator) = with_volume().await;
+    let copy = format!(".{}.snapshot", on_host(&env)[0]);
+    env.delete("ClusterSnapshot", "first").unwrap();
+    env.patch_spec("DevCluster", "demo", &json!({"deletionPolicy": "Snapshot"})).unwrap();
+    sleep(Duration::from_mins(1)).await;
+    env.delete("DevCluster", "demo").unwrap();
+    until(&env, "deleted", async |env| env.list("DevCluster").is_empty()).await;
+    assert!(on_host(&env).is_empty());
+    assert_eq!(env.inventory().await.volumes.iter().filter(|volume| volume.name.ends_with(&copy)).count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn volumes_leave_less_room_for_machines() {
+    let (env, _operator) = with_volume().await;
+    let pool = env.get("HypervisorHost", "local").unwrap()["status"]["resources"]["disk"].clone();
+    env.patch_spec("HypervisorHost", "local", &json!({"storagePerCluster": "1Pi"})).unwrap();
+    let mut large = claim("large", "plain");
+    large["spec"]["resources"]["requests"]["storage"] = pool.clone();
+    create_claim(&env, large);
+    sleep(Duration::from_mins(1)).await;
+    let mut other = cluster("other", "local", VERSION);
+    other["spec"]["controlPlane"]["machine"]["disk"] = pool;
+    env.create(other).unwrap();
+    until(&env, "refused", async |env| {
+        condition(env, "DevCluster", "other", "Ready").2.contains("of disk space left")
+    })
+    .await;
+    child::delete_all(&env, child::CLAIMS);
+    child::bind(&env);
+    until(&env, "Ready", async |env| is_ready(env, "DevCluster", "other")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn volumes_of_a_retained_cluster_are_no_orphans() {
+    let (env, _operator) = with_volume().await;
+    env.patch_spec("HypervisorHost", "local", &json!({"orphanPolicy": "Delete"})).unwrap();
+    env.patch_spec("DevCluster", "demo", &json!({"deletionPolicy": "Retain"})).unwrap();
+    env.delete("DevCluster", "demo").unwrap();
+    sleep(Duration::from_hours(3)).await;
+    assert_eq!((env.list("DevCluster").len(), on_host(&env).len(), orphans(&env).as_str()), (0, 1, "null"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn volumes_of_a_vanished_cluster_are_orphans() {
+    let (env, operator) = with_volume().await;
+    drop(operator);
+    for (kind, name) in [("DevMachine", "demo-cp-0"), ("DevCluster", "demo")] {
+        env.patch(kind, name, &json!({"metadata": {"finalizers": null}})).unwrap();
+        env.delete(kind, name).unwrap();
+    }
+    let _operator = env.start_operator();
+    until(&env, "reported", async |env| orphans(env).contains(".pv")).await;
+    env.patch_spec("HypervisorHost", "local", &json!({"orphanPolicy": "Delete"})).unwrap();
+    sleep(Duration::from_hours(3)).await;
+    assert_eq!((on_host(&env).len(), orphans(&env).as_str()), (0, "null"));
+}
