@@ -10,7 +10,7 @@ use serde_json::json;
 
 use self::cluster::{Cluster, claim, pod};
 use crate::harness::Computer;
-use crate::terminal::Terminal;
+use crate::terminal::{Terminal, ensure};
 
 #[allow(clippy::unused_async, reason = "the harness awaits the cases that share an instance")]
 pub async fn volume_follows_its_pod(ctx: TestContext) {
@@ -47,6 +47,14 @@ fn fill_and_move(cluster: Cluster<'_>, from: &str, to: &str) {
     cluster.kubectl("delete pod first").run();
     cluster.start(&[pod("second", to, &["moving"])]);
     t.check("the data is on the other node", cluster.shell("second", "cat /moving/file").prints("kept"));
+    let failures = cluster
+        .kubectl("get events --field-selector reason=FailedAttachVolume")
+        .field("{.items[*].message}")
+        .text();
+    t.check(
+        "no attach has failed on the host",
+        ensure(!failures.contains("AttachVolume.Attach failed"), failures),
+    );
     t.wait_for(60, "describe shows the volume", || {
         t.seedbed("cluster describe")
             .arg(cluster.name)

@@ -243,7 +243,11 @@ impl Session {
             Some(DomainState::Paused | DomainState::PMSuspended) => Ok(PowerState::Paused),
             Some(DomainState::Shutoff) => Ok(PowerState::Off),
             Some(DomainState::Crashed) => Ok(PowerState::Crashed),
-            None => Err(self.operation_failed(format!("unknown domain state {}", state.to_raw()))),
+            None => {
+                // The virt crate reports a failed call as state -1. This call returns the error, such as a domain that is gone.
+                domain.is_active().map_err(|error| self.map_error(&error))?;
+                Err(self.operation_failed(format!("unknown domain state {}", state.to_raw())))
+            }
         }
     }
 
