@@ -48,7 +48,7 @@ async fn test_driver_passes_conformance_suite() {
     println!("{report}");
     assert!(report.failed.is_empty(), "{report}");
     let unsupported: Vec<_> = report.unsupported.iter().map(|(name, _)| *name).collect();
-    // The test driver supports neither uploads nor guest agents nor snapshots, and cannot change network cards.
+    // The test driver supports neither uploads nor guest agents nor snapshots, and cannot change network cards or expand volumes.
     assert_eq!(
         unsupported,
         [
@@ -57,6 +57,7 @@ async fn test_driver_passes_conformance_suite() {
             "the agent of a domain that is off is unresponsive",
             "a disconnected guest is connected again",
             "running domains share an attached disk",
+            "a volume grows and has one writer at a time",
             "a snapshot is created, committed and reverted",
             "the disk of a started domain is copied",
         ],

@@ -26,7 +26,7 @@ pub(super) async fn run(host: &dyn Hypervisor, fixture: &Fixture, report: &mut R
         .add("an extra disk keeps its data when the domain is reverted", kept.and(remove(host, &spec).await));
 }
 
-async fn remove(host: &dyn Hypervisor, spec: &DomainSpec) -> Result<(), Failure> {
+pub(super) async fn remove(host: &dyn Hypervisor, spec: &DomainSpec) -> Result<(), Failure> {
     host.destroy_domain(&spec.name, &spec.owner).await?;
     host.undefine_domain(&spec.name, &spec.owner).await?;
     for disk in &spec.disks {
@@ -71,7 +71,11 @@ async fn extra_disk(
     Ok(())
 }
 
-async fn start(host: &dyn Hypervisor, fixture: &Fixture, spec: &DomainSpec) -> Result<(), HypervisorError> {
+pub(super) async fn start(
+    host: &dyn Hypervisor,
+    fixture: &Fixture,
+    spec: &DomainSpec,
+) -> Result<(), HypervisorError> {
     host.start_domain(&spec.name, &spec.owner).await?;
     fixture.wait_for_guest(host, spec).await
 }

@@ -4,6 +4,7 @@
 //! objects whose names start with the fixture's prefix. Tests of features that a backend does not support
 //! ([`HypervisorError::Unsupported`]) are reported separately.
 
+mod attachments;
 mod disk_copies;
 mod disks;
 mod domains;
@@ -216,6 +217,7 @@ pub async fn run(host: &dyn Hypervisor, fixture: &Fixture) -> Report {
     power::run(host, fixture, &mut report).await;
     disks::run(host, fixture, &mut report).await;
     extra_disks::run(host, fixture, &mut report).await;
+    attachments::run(host, fixture, &mut report).await;
     snapshots::run(host, fixture, &mut report).await;
     disk_copies::run(host, fixture, &mut report).await;
     report.add("all test objects are deleted", nothing_remains(host, fixture).await);
