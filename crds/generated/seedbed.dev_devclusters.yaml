@@ -102,7 +102,8 @@ spec:
                         `kube-network-policies` enforces NetworkPolicies with `cni.type: Bridge`. `local-path-provisioner` provides
                         volumes on the nodes' disks. `metallb` implements Services of type `LoadBalancer`. `metrics-server` provides
                         metrics for `kubectl top` and autoscalers. `traefik` serves Ingresses and Gateway routes, and needs a load
-                        balancer implementation such as `metallb`.
+                        balancer implementation such as `metallb`. `seedbed-csi` provides volumes that move between nodes, and
+                        `snapshot-controller` adds `VolumeSnapshots`.
                       maxLength: 40
                       minLength: 1
                       type: string
@@ -144,12 +145,13 @@ spec:
                   x-kubernetes-validations:
                   - message: >-
                       name must be acme, cert-manager, kube-network-policies, local-path-provisioner,
-                      longhorn, metallb, metrics-server or traefik; for another add-on, set chart or
-                      manifest
+                      longhorn, metallb, metrics-server, seedbed-csi, snapshot-controller or traefik;
+                      for another add-on, set chart or manifest
                     rule: >-
-                      self.name == 'acme' || self.name == 'longhorn' || has(self.chart) ||
-                      has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies',
-                      'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']
+                      self.name == 'seedbed-csi' || self.name == 'snapshot-controller' || self.name
+                      == 'acme' || self.name == 'longhorn' || has(self.chart) || has(self.manifest) ||
+                      self.name in ['cert-manager', 'kube-network-policies', 'local-path-provisioner',
+                      'metallb', 'metrics-server', 'traefik']
                   - message: "version requires chart: the built-in add-ons have a fixed version"
                     rule: "!has(self.version) || has(self.chart)"
                   - message: "version requires a chart with an oci:// URL: any other URL already refers to one version of a chart"
@@ -749,6 +751,22 @@ spec:
                       machine, and with 5 of two. Defaults to 1.
                     format: int32
                     type: integer
+                  zones:
+                    description: |-
+                      The zones over which new machines are spread, such as `[a, b, c]`. A node has its zone in the label
+                      `topology.kubernetes.io/zone`. Existing machines keep their zones.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be empty, or letters, digits, -, _ and . that start and end with a letter
+                          or digit, such as web-1
+                        rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
+                    maxItems: 26
+                    type: array
+                    x-kubernetes-list-type: set
                 type: object
                 x-kubernetes-validations:
                 - message: "controlPlane.replicas must be 1, 3 or 5: etcd needs a majority, and an even number tolerates no more failures"
@@ -1676,6 +1694,36 @@ spec:
                 description: The Kubernetes version that the API server reports.
                 nullable: true
                 type: string
+              volumes:
+                description: The volumes and volume snapshots of the add-on `seedbed-csi`.
+                items:
+                  description: A volume or a volume snapshot that the host stores for a cluster.
+                  properties:
+                    bytes:
+                      description: "The bytes that count against the quota and the host's capacity: the size of a volume, or the amount of data in a snapshot."
+                      minimum: 0.0
+                      type: integer
+                    handle:
+                      description: |-
+                        The `volumeHandle` of its `PersistentVolume`, which starts with `vol-`, or the `snapshotHandle` of its
+                        `VolumeSnapshotContent`, which starts with `snap-`.
+                      type: string
+                    nodes:
+                      description: The nodes to which the volume is attached.
+                      items:
+                        type: string
+                      type: array
+                    usedBy:
+                      description: >-
+                        The namespace and name of its `PersistentVolumeClaim` or `VolumeSnapshot`, such
+                        as `shop/data`. Absent if it has none.
+                      nullable: true
+                      type: string
+                  required:
+                  - bytes
+                  - handle
+                  type: object
+                type: array
             type: object
         required:
         - spec

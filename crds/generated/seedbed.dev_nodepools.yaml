@@ -485,6 +485,22 @@ spec:
                 - InPlace
                 - Replace
                 type: string
+              zones:
+                description: |-
+                  The zones over which the machines are spread, such as `[a, b, c]`. A node has its zone in the label
+                  `topology.kubernetes.io/zone`. A machine keeps its zone, and is replaced if it is in none of these.
+                items:
+                  maxLength: 63
+                  minLength: 1
+                  type: string
+                  x-kubernetes-validations:
+                  - message: >-
+                      must be empty, or letters, digits, -, _ and . that start and end with a letter
+                      or digit, such as web-1
+                    rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
+                maxItems: 26
+                type: array
+                x-kubernetes-list-type: set
             required:
             - clusterRef
             type: object

@@ -514,6 +514,22 @@ spec:
                           - InPlace
                           - Replace
                           type: string
+                        zones:
+                          description: |-
+                            The zones over which the machines are spread, such as `[a, b, c]`. A node has its zone in the label
+                            `topology.kubernetes.io/zone`. A machine keeps its zone, and is replaced if it is in none of these.
+                          items:
+                            maxLength: 63
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                must be empty, or letters, digits, -, _ and . that start and end with a letter
+                                or digit, such as web-1
+                              rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
+                          maxItems: 26
+                          type: array
+                          x-kubernetes-list-type: set
                       type: object
                       x-kubernetes-validations:
                       - message: "machine.memory must be at least 1Gi: a node does not start with less"
@@ -572,7 +588,8 @@ spec:
                                 `kube-network-policies` enforces NetworkPolicies with `cni.type: Bridge`. `local-path-provisioner` provides
                                 volumes on the nodes' disks. `metallb` implements Services of type `LoadBalancer`. `metrics-server` provides
                                 metrics for `kubectl top` and autoscalers. `traefik` serves Ingresses and Gateway routes, and needs a load
-                                balancer implementation such as `metallb`.
+                                balancer implementation such as `metallb`. `seedbed-csi` provides volumes that move between nodes, and
+                                `snapshot-controller` adds `VolumeSnapshots`.
                               maxLength: 40
                               minLength: 1
                               type: string
@@ -614,12 +631,13 @@ spec:
                           x-kubernetes-validations:
                           - message: >-
                               name must be acme, cert-manager, kube-network-policies, local-path-provisioner,
-                              longhorn, metallb, metrics-server or traefik; for another add-on, set chart or
-                              manifest
+                              longhorn, metallb, metrics-server, seedbed-csi, snapshot-controller or traefik;
+                              for another add-on, set chart or manifest
                             rule: >-
-                              self.name == 'acme' || self.name == 'longhorn' || has(self.chart) ||
-                              has(self.manifest) || self.name in ['cert-manager', 'kube-network-policies',
-                              'local-path-provisioner', 'metallb', 'metrics-server', 'traefik']
+                              self.name == 'seedbed-csi' || self.name == 'snapshot-controller' || self.name
+                              == 'acme' || self.name == 'longhorn' || has(self.chart) || has(self.manifest) ||
+                              self.name in ['cert-manager', 'kube-network-policies', 'local-path-provisioner',
+                              'metallb', 'metrics-server', 'traefik']
                           - message: "version requires chart: the built-in add-ons have a fixed version"
                             rule: "!has(self.version) || has(self.chart)"
                           - message: "version requires a chart with an oci:// URL: any other URL already refers to one version of a chart"
@@ -1219,6 +1237,22 @@ spec:
                               machine, and with 5 of two. Defaults to 1.
                             format: int32
                             type: integer
+                          zones:
+                            description: |-
+                              The zones over which new machines are spread, such as `[a, b, c]`. A node has its zone in the label
+                              `topology.kubernetes.io/zone`. Existing machines keep their zones.
+                            items:
+                              maxLength: 63
+                              minLength: 1
+                              type: string
+                              x-kubernetes-validations:
+                              - message: >-
+                                  must be empty, or letters, digits, -, _ and . that start and end with a letter
+                                  or digit, such as web-1
+                                rule: self.matches(r'^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$')
+                            maxItems: 26
+                            type: array
+                            x-kubernetes-list-type: set
                         type: object
                         x-kubernetes-validations:
                         - message: "controlPlane.replicas must be 1, 3 or 5: etcd needs a majority, and an even number tolerates no more failures"

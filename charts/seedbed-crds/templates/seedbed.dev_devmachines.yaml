@@ -373,6 +373,14 @@ spec:
                 x-kubernetes-validations:
                 - message: must be a Kubernetes version with a leading v and three numbers, such as v1.35.4
                   rule: self.matches(r'^v1\.[0-9]{1,3}\.[0-9]{1,3}$')
+              zone:
+                description: >-
+                  The zone of the machine. Absent if its `NodePool` or the control plane had no
+                  `zones` when it was created.
+                maxLength: 63
+                minLength: 1
+                nullable: true
+                type: string
             required:
             - clusterRef
             - hostRef
@@ -691,6 +699,10 @@ spec:
             has(oldSelf.spec.poolRef) && (!has(self.spec.poolRef) || self.spec.poolRef ==
             oldSelf.spec.poolRef) && has(self.spec.releaseRef) == has(oldSelf.spec.releaseRef) &&
             (!has(self.spec.releaseRef) || self.spec.releaseRef == oldSelf.spec.releaseRef)
+        - message: "spec.zone of a DevMachine cannot be added: change the zones of its NodePool"
+          rule: "!has(self.spec.zone) || has(oldSelf.spec.zone)"
+        - message: "spec.zone of a DevMachine cannot be changed: change the zones of its NodePool"
+          rule: "!has(oldSelf.spec.zone) || has(self.spec.zone) && self.spec.zone == oldSelf.spec.zone"
         - message: "spec.source of a DevMachine cannot be added: create a ClusterRestore"
           rule: "!has(self.spec.source) || has(oldSelf.spec.source)"
         - message: "spec.source of a DevMachine cannot be changed: create a ClusterRestore"

@@ -637,6 +637,19 @@ spec:
                       rule: >-
                         string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
                 type: object
+              storagePerCluster:
+                description: |-
+                  The total size of the volumes and volume snapshots that one cluster can create with the add-on `seedbed-csi`, as a
+                  quantity. Lowering the limit does not affect existing volumes. If unset, the limit is 500Gi.
+                maxLength: 20
+                nullable: true
+                x-kubernetes-int-or-string: true
+                x-kubernetes-validations:
+                - message: >-
+                    must be a quantity greater than 0 and at most 1Pi, such as 3Gi, 1.5Gi, 3G or
+                    3221225472
+                  rule: >-
+                    string(self).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') && quantity(string(self)).isGreaterThan(quantity('0')) && !quantity(string(self)).isGreaterThan(quantity('1Pi'))
               timingProfile:
                 description: The timeouts and intervals of a cluster's components.
                 enum:
