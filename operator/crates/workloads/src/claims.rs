@@ -6,6 +6,7 @@ use crate::{Finding, Inventory, inventory::Object};
 
 /// The driver of the add-on `local-path-provisioner`.
 const LOCAL_PATH: &str = "rancher.io/local-path";
+const ADD_CSI: &str = "add `- name: seedbed-csi` to spec.addons of the DevCluster";
 
 /// Claims without a `StorageClass` that exists, and claims of volumes for several nodes from a driver of local disks.
 pub(crate) fn claims_without_driver(inventory: &Inventory) -> Vec<Finding> {
@@ -22,7 +23,11 @@ pub(crate) fn claims_without_driver(inventory: &Inventory) -> Vec<Finding> {
                 None => {
                     return Some(claim.finding(
                         format!("its volume cannot be provisioned: StorageClass {name} does not exist"),
-                        "create the StorageClass, or remove storageClassName to use the default one",
+                        if matches!(name, "seedbed" | "seedbed-shared") {
+                            ADD_CSI
+                        } else {
+                            "create the StorageClass, or remove storageClassName to use the default one"
+                        },
                     ));
                 }
             },
@@ -41,8 +46,11 @@ pub(crate) fn claims_without_driver(inventory: &Inventory) -> Vec<Finding> {
             modes.filter(|mode| **mode == json!("ReadWriteMany") || **mode == json!("ReadOnlyMany"));
         let mode = shared.next().filter(|_| class.value["provisioner"] == LOCAL_PATH)?.as_str()?;
         Some(claim.finding(
-            format!("StorageClass {} provisions node-local volumes, which do not support {mode}", class.name()),
-            "use ReadWriteOnce, or add `- name: seedbed-csi` to spec.addons of the DevCluster and use the StorageClass seedbed-shared",
+            format!(
+                "StorageClass {} provisions node-local volumes, which do not support {mode}",
+                class.name()
+            ),
+            format!("use ReadWriteOnce, or {ADD_CSI} and use the StorageClass seedbed-shared"),
         ))
     };
     let pending =

@@ -105,6 +105,9 @@ fn claim_needs_a_driver() {
     );
     let named = json!({"accessModes": ["ReadWriteOnce"], "storageClassName": "standard"});
     assert_found(&[claim(&named)], &["StorageClass standard does not exist"], (&[], &local));
+    let of_addon = json!({"accessModes": ["ReadWriteOnce"], "storageClassName": "seedbed"});
+    let installed = [("StorageClass", object("seedbed", &json!({"provisioner": "csi.seedbed.dev"})))];
+    assert_found(&[claim(&of_addon)], &["`- name: seedbed-csi`"], (&[], &installed));
     let many = claim(&json!({"accessModes": ["ReadWriteMany"]}));
     let found = check(&inventory(&[], &[many.clone(), local[0].clone()]));
     assert!(found[0].problem.contains("do not support ReadWriteMany"), "{found:?}");
