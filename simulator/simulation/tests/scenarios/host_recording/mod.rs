@@ -32,6 +32,10 @@ const KNOWN_DIFFERENCES: &[KnownDifference] = &[
         reason: "the recording lacks this call, which only reads a number; tests/tests/e2e/data_loss makes it on a real host",
     },
     KnownDifference {
+        line: r#"volumes -> "done""#,
+        reason: "the recording lacks this call, which only lists a cluster's volumes; each deletion in tests/tests/e2e makes it on a real host",
+    },
+    KnownDifference {
         line: r#"network -> {"active":false,"bridge":true,"ours":true,"range":true,"reservations":true}"#,
         reason: "libvirt defines a network before it starts it, and a call can come in between",
     },
