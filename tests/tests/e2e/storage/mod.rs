@@ -60,6 +60,13 @@ fn fill_and_move(cluster: Cluster<'_>, from: &str, to: &str) {
             .arg(cluster.name)
             .prints(&format!("*Attached*32Mi, default/moving, on {to}*"))
     });
+    let port = t.instance().settings().unwrap().unwrap().metrics_port();
+    t.wait_for(60, "the dashboard's metric has the volume", || {
+        t.command(&format!("curl --silent --fail --noproxy 127.0.0.1 http://127.0.0.1:{port}/metrics")).prints(&format!(
+            r#"*seedbed_devcluster_volume_bytes{{handle="vol-*",name="{}",namespace="default",state="Attached",used_by="default/moving"}} 33554432*"#,
+            cluster.name
+        ))
+    });
 }
 
 pub fn work_on_virtual_machines(computer: &mut Computer) {
