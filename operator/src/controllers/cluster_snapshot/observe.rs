@@ -173,8 +173,10 @@ async fn users(
 ) -> Result<Vec<String>, ReconcileError> {
     let (namespace, name, all) = (metadata::namespace(snapshot), snapshot.name_any(), ListParams::default());
     let restores = live::list::<ClusterRestore>(&ctx.client, &namespace, &all).await?;
+    // An undo snapshot that is deleted before it is complete never will be. Its restore waits until it is gone, and takes another.
+    let is_undo_of = |found: &ClusterRestore| snapshot::was_taken(snapshot) && name_before(found) == name;
     let restores = restores.iter().filter(|found| {
-        (found.spec.snapshot_ref.name == name || name_before(*found) == name)
+        (found.spec.snapshot_ref.name == name || is_undo_of(found))
             && restore::result(found).is_none()
             && snapshot::is_available_to(snapshot, *found)
     });

@@ -80,6 +80,39 @@ async fn restore_keeps_addresses_and_can_be_undone() {
     assert_eq!(machines(&env, "/metadata/uid"), uids, "a restore runs once");
 }
 
+/// While it is set, the operator gets no response when it creates a Secret.
+struct SecretsHang(AtomicBool);
+
+impl Interceptor for SecretsHang {
+    fn behavior(&self, call: &Call) -> CallBehavior {
+        let hangs = self.0.load(Ordering::SeqCst) && call.verb == "POST" && call.object.ends_with("/secrets");
+        let outcome = if hangs { CallOutcome::ExecutedThenHangs } else { CallOutcome::Executed };
+        CallBehavior { outcome, ..CallBehavior::default() }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn undo_snapshot_that_is_deleted_just_before_its_completion_is_taken_again() {
+    let secrets = Arc::new(SecretsHang(AtomicBool::new(false)));
+    let env = Environment::new(Settings::new(VERSION), secrets.clone());
+    let _operator = env.start_operator();
+    with_snapshot(&env, 1).await;
+    let count = env.list("Secret").len();
+    secrets.0.store(true, Ordering::SeqCst);
+    env.create(restore("back", "demo", "first")).unwrap();
+    until(&env, "the undo snapshot has its Secret", async |env| env.list("Secret").len() > count).await;
+    let undo = env.list("ClusterSnapshot").into_iter().find(|found| found["metadata"]["name"] != "first");
+    let undo = undo.unwrap()["metadata"].clone();
+    let name = undo["name"].as_str().unwrap();
+    env.delete("ClusterSnapshot", name).unwrap();
+    secrets.0.store(false, Ordering::SeqCst);
+
+    until_reason(&env, "ClusterRestore", "back", "Restored").await;
+    assert_ne!(env.get("ClusterSnapshot", name).unwrap()["metadata"]["uid"], undo["uid"]);
+    restore_to(&env, "forth", name).await;
+    assert!(has(&env, "after"));
+}
+
 #[tokio::test(start_paused = true)]
 async fn full_disk_and_missing_volume_leave_the_cluster_as_it_is() {
     let env = environment();
