@@ -31,9 +31,7 @@ const VIRTUAL_MACHINES: MachineType = MachineType {
     cut_power: |session, domain| {
         session.ok_if(domain.destroy(), || Ok(session.power(domain)? == PowerState::Off))
     },
-    suspend: |session, domain| {
-        session.ok_if(domain.suspend(), || Ok(session.power(domain)? == PowerState::Paused))
-    },
+    suspend: Session::suspend_with_libvirt,
     resume: Session::resume_with_libvirt,
     is_frozen: |_, _| Ok(false),
     change_link: Some(|domain, xml, _| domain.update_device_flags(xml, LIVE).map(drop)),

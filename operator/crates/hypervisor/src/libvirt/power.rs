@@ -27,6 +27,10 @@ impl Session {
         (self.machine_type.suspend)(self, &domain)
     }
 
+    pub(super) fn suspend_with_libvirt(&self, domain: &Domain) -> Result<(), HypervisorError> {
+        self.ok_if(domain.suspend(), || Ok(self.power(domain)? == PowerState::Paused))
+    }
+
     pub(super) fn resume_with_libvirt(&self, domain: &Domain) -> Result<(), HypervisorError> {
         self.ok_if(domain.resume().map(drop), || Ok(self.power(domain)? == PowerState::Running))
     }

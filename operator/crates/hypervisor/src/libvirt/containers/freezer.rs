@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use virt::domain::Domain;
 
 use super::controller::{Controller, is_local};
+use crate::HypervisorError;
 use crate::libvirt::session::Session;
-use crate::{HypervisorError, PowerState};
 
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";
 /// How long process 1 of a machine that has just started may take to create its group.
@@ -69,7 +69,7 @@ impl Session {
         if let Some(freezer) = self.freezer(domain) {
             return freezer.freeze().map_err(|error| self.freezer_error(&freezer, &error));
         }
-        match self.ok_if(domain.suspend(), || Ok(self.power(domain)? == PowerState::Paused)) {
+        match self.suspend_with_libvirt(domain) {
             // The driver has no special error for a host without its freezer.
             Err(HypervisorError::OperationFailed { message, .. }) => Err(HypervisorError::Unsupported {
                 operation: format!(
