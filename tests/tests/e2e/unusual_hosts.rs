@@ -36,11 +36,28 @@ pub fn run_a_cluster(computer: &mut Computer) {
         kubectl("logs probe").prints("10.96.0.1 *")
     });
 
+    copies_the_image_if_btrfs_refuses_the_reflink(&host);
+
     host.command("kubectl seedbed down").run();
     t.check(
         "no mount is left",
         host.command("findmnt --submounts --noheadings --output TARGET /srv").prints("/srv"),
     );
+}
+
+/// The storage pools of remote hosts, and of instances that Seedbed 0.3.0 has created, have copy-on-write turned on.
+fn copies_the_image_if_btrfs_refuses_the_reflink(host: &UnusualComputer) {
+    let t = &host.terminal;
+    let full_copies = || {
+        let log = host.command("cat").arg(t.instance().log("operator")).text();
+        log.matches("copying it in full").count()
+    };
+    assert_eq!(full_copies(), 0, "a new instance makes reflinks");
+    host.command("kubectl seedbed cluster delete dev --yes").run();
+    host.command("chattr -C").arg(t.instance().dir().join("pool")).run();
+    host.command("kubectl seedbed cluster create dev --workers 0 --no-default-addons --timeout 10m").run();
+    assert_eq!(full_copies(), 1);
+    host.command("kubectl seedbed snapshot create dev good").run();
 }
 
 /// Writes an image with this computer's `getent` and its libraries, and returns the path of the archive.

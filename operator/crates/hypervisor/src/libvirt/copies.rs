@@ -25,22 +25,37 @@ impl Session {
     /// Creates a raw volume with the content of an image. Does nothing if the copy is finished.
     pub(super) fn create_copy(&self, spec: &VolumeSpec, image: &str) -> Result<(), HypervisorError> {
         let pool = self.storage_pool()?;
-        let mut source = self.complete_volume(image)?;
-        let parsed = self.parsed_volume(&source)?;
+        let source = self.complete_volume(image)?;
         if !image.ends_with(DISK_COPY_SUFFIX) && (self.machine_type.copy_method)(self) == CopyMethod::Reflink
         {
-            // The first machine converts the image, and all others wait for that.
-            let _first = self.conversion.lock();
-            self.share_image(image)?;
-            source = self
-                .find_copy(&self.images_pool()?, image)?
-                .ok_or_else(|| self.not_found(format!("volume {image}")))?;
-        } else if let Some(backing) = parsed.backing {
+            let raw_image = self.raw_image(image)?;
+            match self.copy_volume(&pool, spec, &raw_image) {
+                // On Btrfs, libvirt turns copy-on-write off for the shared images, and the storage pool may have it on. Btrfs refuses
+                // reflinks between such files, and libvirt has no special error for that.
+                Err(HypervisorError::OperationFailed { message, .. }) => {
+                    tracing::warn!(
+                        error = message,
+                        image,
+                        "failed to make a reflink of the image, copying it in full"
+                    );
+                }
+                result => return result,
+            }
+        }
+        if let Some(backing) = self.parsed_volume(&source)?.backing {
             return Err(self.operation_failed(format!(
                 "volume {image} has the backing file {backing}, but must be a standalone volume"
             )));
         }
         self.copy_volume(&pool, spec, &source)
+    }
+
+    /// Returns the raw copy of an image among the shared images, and creates it if necessary.
+    fn raw_image(&self, image: &str) -> Result<StorageVol, HypervisorError> {
+        // The first machine converts the image, and all others wait for that.
+        let _first = self.conversion.lock();
+        self.share_image(image)?;
+        self.find_copy(&self.images_pool()?, image)?.ok_or_else(|| self.not_found(format!("volume {image}")))
     }
 
     /// Makes a complete image visible to container machines.
