@@ -121,6 +121,7 @@ fn alone() -> Vec<Case> {
         [Commands] "access: peers reach each other", Instance => access::peers_reach_each_other;
         [Emulated] "access: virtual machines have mounts, NFS and AppArmor", Instance => access::virtual_machines_have_mounts_nfs_and_apparmor;
         [Commands] "remote: another computer works through SSH", Instance => remote::works_through_ssh;
+        [Containers] "instances: `up` waits for the sample of a stopped instance", Nothing => instances::up_waits_for_a_stopped_sample;
         [Containers] "hosts: `down` leaves the computer as `up` found it", Nothing => host_state::is_the_same_after_down;
         [Containers] "hosts: an unusual computer runs a cluster", Nothing => unusual_hosts::run_a_cluster;
         [Networks] "Cilium: replaces kube-proxy, through hibernation, a restore and a clone", Instance => networks::cilium::replaces_kube_proxy;

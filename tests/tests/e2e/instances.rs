@@ -1,9 +1,19 @@
-//! Two instances on one machine.
+//! Instances as a whole: one that is started again, and two on one machine.
 
 use seedbed_seed::{DownOptions, Instance, NoProgress, UpOptions};
 use seedbed_tests::TestContext;
 
 use super::environment::{WORKER, machine_command, run_in_guest};
+use crate::harness::Computer;
+
+/// The status of the sample still says Ready when the second `up` first reads it.
+pub fn up_waits_for_a_stopped_sample(computer: &mut Computer) {
+    let t = &computer.terminal;
+    t.up("--no-addons").run();
+    t.seedbed("stop --force").run();
+    t.up("--no-addons").run();
+    t.check("the sample responds when up has ended", t.child("demo", "get --raw /version").output());
+}
 
 /// Starts a second instance. This machine reaches its DNS server, but a node of the first instance does not.
 pub async fn do_not_reach_each_other(ctx: TestContext) {

@@ -1,6 +1,9 @@
 //! Creates the sample cluster once. After that it is the user's, and `up` neither changes it nor brings it back.
 
-use std::process::Command;
+use std::{
+    process::Command,
+    time::{Duration, Instant},
+};
 
 use kube::{Api, Resource as _, ResourceExt as _, api::DynamicObject};
 use seedbed_artifacts::Addon;
@@ -18,6 +21,11 @@ use crate::{
 
 /// Reasons of the condition `Ready` that last until the user ends them.
 const CAUSED_BY_USER: [&str; 6] = ["Hibernating", "Hibernated", "Halted", "Suspended", "Isolated", "Paused"];
+
+/// How long an operator that has just started may need to get its Lease and to look at the machines.
+const STATUS_TIMEOUT: Duration = Duration::from_mins(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What `up` found of the sample.
 #[derive(Default)]
@@ -62,6 +70,7 @@ pub(super) async fn ensure_ready(
         }
         instance.record_sample()?;
     }
+    wait_for_current_status(waiter, &manifests).await?;
     let (cluster, pool) = find(seed, &manifests).await?;
     let Some(cluster) = cluster.filter(|cluster| cluster.meta().deletion_timestamp.is_none()) else {
         let file = instance.share_dir().join(bundled::SAMPLE_PATH);
@@ -97,6 +106,27 @@ pub(super) async fn ensure_ready(
         changed,
         has_addons: !cluster.spec.addons.is_empty(),
     })
+}
+
+/// After `stop` or a reboot, the status says Ready until the operator has noticed that the machines are off. So this waits until either the
+/// cluster responds or its status changes. If neither happens, the status counts: the operator may reach what this command cannot.
+async fn wait_for_current_status(waiter: &Waiter<'_>, manifests: &[DynamicObject; 2]) -> Result<(), Error> {
+    let deadline = Instant::now() + STATUS_TIMEOUT.min(waiter.timeout.duration());
+    while Instant::now() < deadline {
+        let (Some(cluster), _) = find(waiter.seed, manifests).await? else { break };
+        if !cluster.state().is(condition::READY) || responds(waiter.seed, &cluster).await? {
+            break;
+        }
+        waiter.console.activity("sample", "waiting for its API server");
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+async fn responds(seed: &SeedCluster, cluster: &DevCluster) -> Result<bool, Error> {
+    let Some(child) = seed.child(cluster).await? else { return Ok(false) };
+    let version = tokio::time::timeout(PROBE_TIMEOUT, child.apiserver_version()).await;
+    Ok(matches!(version, Ok(Ok(_))))
 }
 
 /// Returns the cluster and the pool as they are in the sample's file, without defaults.
