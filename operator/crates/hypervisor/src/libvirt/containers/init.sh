@@ -55,6 +55,16 @@ keep_only_network_defaults() {
   done
 }
 
+# The kubelet reports this UUID as the node's systemUUID, which has to differ between nodes. libvirt passes the UUID of the domain, which is
+# also what a virtual machine finds there.
+replace_hardware_uuid() {
+  hardware_uuid=/sys/class/dmi/id/product_uuid
+  if [ -e "$hardware_uuid" ] && mount -t tmpfs tmpfs /mnt; then
+    printenv container_uuid >/mnt/uuid && mount --bind /mnt/uuid "$hardware_uuid"
+    umount /mnt
+  fi
+}
+
 # A container has no udev, which creates these links in a virtual machine.
 link_disks() {
   for disk; do
@@ -68,5 +78,6 @@ forbid_swapping
 remove_groups_of_stopped_machines
 copy_kernel_parameters
 keep_only_network_defaults
+replace_hardware_uuid
 link_disks "$@"
 exec /usr/lib/seedbed/container-init
