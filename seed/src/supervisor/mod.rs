@@ -113,6 +113,15 @@ fn run(instance: &Instance, mut signals: Signals) {
         }
         reload(instance, &mut runners);
     }
+    stop_all(runners);
+}
+
+/// When the computer shuts down, systemd sends SIGTERM to all processes at once. A libvirtd that was restarted then would leave new
+/// dnsmasq processes behind, for which systemd waits 90 seconds.
+fn stop_all(runners: Vec<ProcessRunner>) {
+    for runner in &runners {
+        runner.forbid_restarts();
+    }
     for runner in runners.into_iter().rev() {
         runner.stop();
     }

@@ -5,7 +5,11 @@ use std::{
     io::{self, Write},
     os::unix::process::ExitStatusExt,
     process::{Child, ExitStatus, Stdio},
-    sync::mpsc::{self, Receiver, RecvTimeoutError, Sender},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+        mpsc::{self, Receiver, RecvTimeoutError, Sender},
+    },
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
@@ -31,6 +35,7 @@ type NewProbe = fn(&Instance, &Unit) -> Option<Probe>;
 /// A thread that runs a unit's process.
 pub(super) struct ProcessRunner {
     pub(super) unit: Unit,
+    may_restart: Arc<AtomicBool>,
     stop: Sender<()>,
     thread: JoinHandle<()>,
 }
@@ -43,10 +48,17 @@ impl ProcessRunner {
     pub(super) fn with_probe(instance: &Instance, unit: Unit, probe: NewProbe) -> Self {
         let (stop, stopped) = mpsc::channel();
         let (instance, supervised) = (instance.clone(), unit.clone());
+        let may_restart = Arc::new(AtomicBool::new(true));
+        let thread_may_restart = Arc::clone(&may_restart);
         // Linux sends the parent-death signal when the parent thread ends, so this thread has to live as long
         // as the process.
-        let thread = thread::spawn(move || run(&instance, &supervised, probe, &stopped));
-        Self { unit, stop, thread }
+        let thread = thread::spawn(move || run(&instance, &supervised, probe, &thread_may_restart, &stopped));
+        Self { unit, may_restart, stop, thread }
+    }
+
+    /// Leaves the process running, but does not start it again if it exits.
+    pub(super) fn forbid_restarts(&self) {
+        self.may_restart.store(false, Ordering::Relaxed);
     }
 
     /// Stops the process and waits until it has exited.
@@ -58,7 +70,7 @@ impl ProcessRunner {
     }
 }
 
-fn run(instance: &Instance, unit: &Unit, probe: NewProbe, stop: &Receiver<()>) {
+fn run(instance: &Instance, unit: &Unit, probe: NewProbe, may_restart: &AtomicBool, stop: &Receiver<()>) {
     let mut backoff = Backoff::new();
     loop {
         let started = Instant::now();
@@ -78,6 +90,10 @@ fn run(instance: &Instance, unit: &Unit, probe: NewProbe, stop: &Receiver<()>) {
         let pause = backoff.after(started.elapsed());
         log_line(&format!("{}: {result}; restarting in {} ms", unit.name, pause.as_millis()));
         if !matches!(stop.recv_timeout(pause), Err(RecvTimeoutError::Timeout)) {
+            return;
+        }
+        if !may_restart.load(Ordering::Relaxed) {
+            log_line(&format!("{}: not restarted, because the instance is stopping", unit.name));
             return;
         }
     }

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{probe::Probe, process::ProcessRunner, reload};
+use super::{probe::Probe, process::ProcessRunner, reload, stop_all};
 use crate::{
     instance::{Instance, unit::Unit},
     system::process::ProcessId,
@@ -92,6 +92,21 @@ fn restarts_killed_process_until_stopped() {
         wait_for("the process is replaced", || process(&instance, "a").filter(|found| *found != first));
     runner.stop();
     assert!(!second.is_running());
+}
+
+#[test]
+fn process_that_exits_during_the_stop_is_not_restarted() {
+    let root = temp_dir("shutdown");
+    let instance = instance(&root);
+    let log = |unit: &str| fs::read_to_string(instance.log(unit)).unwrap_or_default();
+    let quick = ProcessRunner::start(&instance, shell("quick", "exec sleep 600"));
+    let pid = wait_for("the process starts", || process(&instance, "quick")).pid;
+    // This one is stopped first. It passes the signal on, and stays until it is killed.
+    let script = format!("trap 'kill {pid}' TERM; echo ready; while :; do sleep 0.1; done");
+    let slow = ProcessRunner::start(&instance, Unit { stop_timeout_seconds: 2, ..shell("slow", &script) });
+    wait_for("the other one handles the signal", || log("slow").contains("ready").then_some(()));
+    stop_all(vec![quick, slow]);
+    assert_eq!(log("quick"), "--- quick starts\n");
 }
 
 #[test]
