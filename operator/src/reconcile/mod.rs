@@ -16,7 +16,7 @@ pub mod reservations;
 pub mod runner;
 pub mod snapshots;
 pub mod status_writer;
-pub mod volume_room;
+pub mod volume_capacity;
 pub mod write_status;
 pub mod write_tracker;
 

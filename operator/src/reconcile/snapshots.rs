@@ -16,14 +16,14 @@ use seedbed_planner::names;
 use seedbed_planner::snapshot::clone::CloneOptions;
 use seedbed_planner::snapshot::restore::OwnSnapshot;
 use seedbed_planner::snapshot::{Contents, Member};
-use seedbed_planner::volumes::Room;
+use seedbed_planner::volumes::Capacity;
 
 use crate::cluster_state::lock::Operation;
 use crate::cluster_state::snapshot_secret;
 use crate::error::ReconcileError;
 use crate::hosts::volumes::ClusterVolumes;
 use crate::kube_ext::metadata;
-use crate::reconcile::{ControllerContext, file_contents, volume_room};
+use crate::reconcile::{ControllerContext, file_contents, volume_capacity};
 use crate::resources::cluster::{host_ref, missing_host};
 use crate::resources::{machine, snapshot};
 
@@ -198,14 +198,15 @@ impl Source {
                 .host()
                 .await
                 .map_err(|error| Wait::unknown(Reason::HostUnreachable, error.to_string()))?;
-            self.check_volumes(volume_room::of(cluster, &host, &info, ctx))
+            self.check_volumes(volume_capacity::of(cluster, &host, &info, ctx))
                 .map_err(|why| Wait::stalled(Reason::InsufficientCapacity, why))?;
         }
         Ok(self)
     }
 
-    pub fn check_volumes(&self, mut room: Room) -> Result<(), String> {
-        room.take(self.contents.storage_bytes())
+    pub fn check_volumes(&self, mut capacity: Capacity) -> Result<(), String> {
+        capacity
+            .take(self.contents.storage_bytes())
             .map_err(|why| format!("the volumes of the snapshot do not fit: {why}"))
     }
 

@@ -11,7 +11,9 @@ use seedbed_crds::{ClusterPool, DevCluster, DevMachine, NodePool};
 use seedbed_planner::cluster_pool::source::Revision;
 use seedbed_planner::machine_template::{FileContents, Template, control_plane_hash, worker_hash};
 use seedbed_planner::upgrade::Version;
-use seedbed_planner::volumes::{self, Handle, Machine, Objects, Resource, Room, Stored, VolumeObservation};
+use seedbed_planner::volumes::{
+    self, Capacity, Handle, Machine, Objects, Resource, Stored, VolumeObservation,
+};
 use seedbed_planner::{addons, names};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -144,7 +146,7 @@ fn attached_volume_and_its_snapshot_need_no_change() {
         stored: stored_volumes("0.3.0", &cluster.metadata.uid.unwrap()),
         machines: vec![machine],
         shares_kernel: true,
-        room: Room::new("local".to_owned(), None, 1 << 40),
+        capacity: Capacity::new("local".to_owned(), None, 1 << 40),
         now: jiff::Timestamp::UNIX_EPOCH,
     };
     assert_eq!(volumes::decide(&observed), []);

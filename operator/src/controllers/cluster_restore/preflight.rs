@@ -18,7 +18,7 @@ use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::reservations::{self, Reservations};
 use crate::reconcile::snapshots::Source;
-use crate::reconcile::{disks, volume_room};
+use crate::reconcile::{disks, volume_capacity};
 use crate::resources::machine;
 
 pub struct Preflight<'a> {
@@ -64,7 +64,7 @@ impl Preflight<'_> {
         let volumes_fit = if self.source.contents.storage_bytes()
             > volumes.iter().map(|(handle, stored)| stored.cost(handle)).sum()
         {
-            self.source.check_volumes(volume_room::of(self.cluster, self.host, &info, self.ctx))
+            self.source.check_volumes(volume_capacity::of(self.cluster, self.host, &info, self.ctx))
         } else {
             Ok(())
         };
@@ -117,7 +117,7 @@ impl Preflight<'_> {
             .map(|found| held(claim(found, &machine::current_size(found)), caches.holds_memory(found)))
             .chain(reservations.claims())
             .chain([disk_claim(
-                volume_room::stored_bytes(&name, Some(self.cluster), self.ctx)
+                volume_capacity::stored_bytes(&name, Some(self.cluster), self.ctx)
                     .saturating_add(self.source.contents.storage_bytes()),
             )])
             .collect();

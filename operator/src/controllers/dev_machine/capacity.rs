@@ -8,7 +8,7 @@ use super::scope::MachineScope;
 use crate::hosts::capacity::{claim, disk_claim, held, host_capacity};
 use crate::kube_ext::metadata;
 use crate::reconcile::reservations::Reservations;
-use crate::reconcile::{ControllerContext, volume_room};
+use crate::reconcile::{ControllerContext, volume_capacity};
 use crate::resources::{machine, restore};
 
 /// Checks whether the host has the capacity for the machine, besides those that are allocated and those that come first.
@@ -34,7 +34,7 @@ pub async fn check(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Re
     let reservations = Reservations::on_host(&scope.machine.spec.host_ref.name, None, &ctx.caches);
     let mut taken = claims(&allocated, ctx);
     taken.extend(reservations.claims());
-    taken.push(disk_claim(volume_room::stored_bytes(&scope.machine.spec.host_ref.name, None, ctx)));
+    taken.push(disk_claim(volume_capacity::stored_bytes(&scope.machine.spec.host_ref.name, None, ctx)));
     Observed::Known(capacity::check_fit(
         &metadata::name(&scope.host),
         &host_capacity(&host_info, &scope.host.spec),

@@ -14,7 +14,7 @@ use crate::child::{ChildCluster, StorageClient};
 use crate::error::ReconcileError;
 use crate::hosts::volumes::ClusterVolumes;
 use crate::kube_ext::metadata;
-use crate::reconcile::{ControllerContext, volume_room};
+use crate::reconcile::{ControllerContext, volume_capacity};
 use crate::resources::cluster::hibernation_stage;
 use crate::resources::{machine, restore, volumes};
 
@@ -95,7 +95,7 @@ pub async fn observe(scope: &Scope, ctx: &ControllerContext) -> Result<VolumeObs
         machines,
         stored: scope.volumes.list().await?,
         shares_kernel: capabilities::of(&scope.host.spec).shares_kernel,
-        room: volume_room::of(&scope.cluster, &scope.host, &info, ctx),
+        capacity: volume_capacity::of(&scope.cluster, &scope.host, &info, ctx),
         now: ctx.clock.now(),
     })
 }

@@ -32,7 +32,7 @@ pub(super) fn decide(observed: &VolumeObservation) -> Vec<Step> {
     for (attachment, _) in all.iter().filter(|(found, _)| !leaving.contains(&&found.target)) {
         let target = &attachment.target;
         let next = if target.deleting {
-            Ok(Effect::release(target, FINALIZER))
+            Ok(Effect::remove_finalizer(target, FINALIZER))
         } else {
             attach(attachment, observed, &mut promised)
         };
@@ -92,8 +92,8 @@ fn attach(attachment: &Attachment, observed: &VolumeObservation, promised: &mut 
     if let Some(other) = other_node(attachment, &handle, observed).filter(|_| !is_shared) {
         return Err(format!("volume {handle} is still attached to node {other}"));
     }
-    if !target.has(FINALIZER) {
-        return Ok(Some(Effect::protect(target)));
+    if !target.has_finalizer(FINALIZER) {
+        return Ok(Some(Effect::add_finalizer(target)));
     }
     if !is_shared && promised.contains(&handle) {
         return Ok(None);

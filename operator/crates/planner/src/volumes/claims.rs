@@ -4,17 +4,17 @@
 
 use serde_json::json;
 
+use super::capacity::Capacity;
 use super::handle::Handle;
 use super::objects::{Claim, Class, FINALIZER, SELECTED_NODE, Target};
 use super::observation::{Machine, VolumeObservation};
 use super::request::{Request, quantity, volume_name};
-use super::room::Room;
 use super::step::{Effect, Next, Patch, Step};
 
 const SNAPSHOT: &str = "VolumeSnapshot";
 const CLAIM: &str = "PersistentVolumeClaim";
 
-pub(super) fn decide(claim: &Claim, observed: &VolumeObservation, room: &mut Room) -> Option<Step> {
+pub(super) fn decide(claim: &Claim, observed: &VolumeObservation, capacity: &mut Capacity) -> Option<Step> {
     let name = volume_name(claim);
     let is_provisioned = claim.volume.as_ref() == Some(&name) || observed.objects.volume(&name).is_some();
     let next = if is_provisioned || claim.volume.is_some() || claim.target.deleting {
@@ -24,21 +24,21 @@ pub(super) fn decide(claim: &Claim, observed: &VolumeObservation, room: &mut Roo
         let is_ours =
             claim.is_ours && claim.source.as_ref().is_none_or(|(kind, _)| kind == SNAPSHOT || kind == CLAIM);
         let class = observed.objects.classes.get(&claim.class).filter(|_| is_ours)?;
-        provision(claim, class, observed, room)
+        provision(claim, class, observed, capacity)
     };
     Step::new(Some(&claim.target), "ProvisioningFailed", next)
 }
 
 /// Deletes the snapshot through which a clone was made, and a volume that the claim has not waited for.
 fn finish(claim: &Target, is_provisioned: bool, observed: &VolumeObservation) -> Option<Effect> {
-    let release = Effect::release(claim, FINALIZER)?;
+    let release = Effect::remove_finalizer(claim, FINALIZER)?;
     let unwanted = Some(Handle::volume_for(&claim.uid))
         .filter(|handle| !is_provisioned && observed.objects.volumes_of(handle).next().is_none());
     let mut leftovers = unwanted.into_iter().chain([Handle::snapshot_for(&claim.uid)]);
     Some(leftovers.find(|handle| observed.stored.contains_key(handle)).map_or(release, Effect::DeleteVolume))
 }
 
-fn provision(claim: &Claim, class: &Class, observed: &VolumeObservation, room: &mut Room) -> Next {
+fn provision(claim: &Claim, class: &Class, observed: &VolumeObservation, capacity: &mut Capacity) -> Next {
     let (request, handle) = (Request::new(claim, class)?, Handle::volume_for(&claim.target.uid));
     let zone = match claim.node.as_ref().map(|node| observed.machine(node)) {
         None if class.waits_for_pod => return Ok(None),
@@ -76,12 +76,12 @@ fn provision(claim: &Claim, class: &Class, observed: &VolumeObservation, room: &
     }
     // What an earlier step has left on the host has passed this check, and counts already.
     if !observed.stored.contains_key(&handle) {
-        room.add(
+        capacity.add(
             bytes.saturating_sub(observed.stored.get(&own_snapshot).map_or(0, |stored| stored.data_bytes)),
         )?;
     }
     Ok(Some(match source {
-        _ if !claim.target.has(FINALIZER) => Effect::protect(&claim.target),
+        _ if !claim.target.has_finalizer(FINALIZER) => Effect::add_finalizer(&claim.target),
         Some(volume) if !volume.is_snapshot() => Effect::SnapshotVolume(volume, own_snapshot),
         snapshot => Effect::CreateVolume(handle, bytes, snapshot),
     }))

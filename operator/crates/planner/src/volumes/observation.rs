@@ -6,9 +6,9 @@ use jiff::Timestamp;
 use seedbed_crds::VolumeStatus;
 use serde::{Deserialize, Serialize};
 
+use super::capacity::Capacity;
 use super::handle::Handle;
 use super::objects::Objects;
-use super::room::Room;
 
 /// Every part is known. If a read fails, there is no decision.
 #[derive(Debug, Clone)]
@@ -18,7 +18,7 @@ pub struct VolumeObservation {
     pub machines: Vec<Machine>,
     /// Whether the machines can mount one device together.
     pub shares_kernel: bool,
-    pub room: Room,
+    pub capacity: Capacity,
     pub now: Timestamp,
 }
 

@@ -2,17 +2,17 @@
 
 use serde_json::json;
 
+use super::capacity::Capacity;
 use super::objects::{Claim, FINALIZER, Volume};
 use super::observation::VolumeObservation;
 use super::request::{quantity, rounded};
-use super::room::Room;
 use super::share;
 use super::step::{Effect, Next, Patch, Step, time};
 
-pub(super) fn decide(volume: &Volume, observed: &VolumeObservation, room: &mut Room) -> Option<Step> {
+pub(super) fn decide(volume: &Volume, observed: &VolumeObservation, capacity: &mut Capacity) -> Option<Step> {
     let (target, claim) = (&volume.target, observed.objects.claim_of(volume));
-    if !target.deleting && !target.has(FINALIZER) {
-        return Step::new(Some(target), "VolumeFailed", Ok(Some(Effect::protect(target))));
+    if !target.deleting && !target.has_finalizer(FINALIZER) {
+        return Step::new(Some(target), "VolumeFailed", Ok(Some(Effect::add_finalizer(target))));
     }
     let is_discarded = volume.phase == "Released" && !volume.retains;
     if claim.is_none() && (is_discarded || target.deleting && volume.phase != "Bound") {
@@ -20,7 +20,7 @@ pub(super) fn decide(volume: &Volume, observed: &VolumeObservation, room: &mut R
     }
     let claim = claim.filter(|_| !volume.is_of_server)?;
     Step::new(Some(&claim.target), "VolumeFailed", serve(volume, observed)).or_else(|| {
-        Step::new(Some(&claim.target), "VolumeResizeFailed", expand(volume, claim, observed, room))
+        Step::new(Some(&claim.target), "VolumeResizeFailed", expand(volume, claim, observed, capacity))
     })
 }
 
@@ -49,7 +49,7 @@ fn delete(volume: &Volume, is_discarded: bool, observed: &VolumeObservation) -> 
             return (!is_used).then(|| Effect::DeleteVolume(handle.clone()));
         }
     }
-    Effect::release(target, FINALIZER)
+    Effect::remove_finalizer(target, FINALIZER)
 }
 
 /// Reports a volume that is missing, and gives a shared one its NFS server if it needs one.
@@ -65,13 +65,13 @@ fn serve(volume: &Volume, observed: &VolumeObservation) -> Next {
 }
 
 /// The kubelet then grows the file system, and writes the new size to the claim.
-fn expand(volume: &Volume, claim: &Claim, observed: &VolumeObservation, room: &mut Room) -> Next {
+fn expand(volume: &Volume, claim: &Claim, observed: &VolumeObservation, capacity: &mut Capacity) -> Next {
     if claim.bytes <= volume.bytes || claim.target.deleting {
         return Ok(None);
     }
     let ((handle, stored), bytes) = (observed.find(volume.handle.as_ref())?, rounded(claim.bytes));
     if stored.bytes < bytes {
-        room.take(bytes - stored.bytes)?;
+        capacity.take(bytes - stored.bytes)?;
         return Ok(Some(Effect::GrowVolume(handle, bytes)));
     }
     let size = json!({"storage": quantity(stored.bytes)});

@@ -2,19 +2,23 @@
 
 use serde_json::json;
 
+use super::capacity::Capacity;
 use super::objects::Content;
 use super::observation::VolumeObservation;
-use super::room::Room;
 use super::step::{Effect, Next, Patch, Step};
 
 /// The snapshot controller adds this finalizer, and leaves its removal to the driver.
 const FINALIZER: &str = "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection";
 
-pub(super) fn decide(content: &Content, observed: &VolumeObservation, room: &mut Room) -> Option<Step> {
+pub(super) fn decide(
+    content: &Content,
+    observed: &VolumeObservation,
+    capacity: &mut Capacity,
+) -> Option<Step> {
     let next = if content.target.deleting && content.is_released {
         Ok(delete(content, observed))
     } else {
-        take(content, observed, room)
+        take(content, observed, capacity)
     };
     Step::new(Some(&content.target), "SnapshotCreationFailed", next)
 }
@@ -26,11 +30,11 @@ fn delete(content: &Content, observed: &VolumeObservation) -> Option<Effect> {
         Some(stored) if is_last && (!content.retains || stored.is_unfinished) => {
             Some(Effect::DeleteVolume(handle))
         }
-        _ => Effect::release(&content.target, FINALIZER),
+        _ => Effect::remove_finalizer(&content.target, FINALIZER),
     }
 }
 
-fn take(content: &Content, observed: &VolumeObservation, room: &mut Room) -> Next {
+fn take(content: &Content, observed: &VolumeObservation, capacity: &mut Capacity) -> Next {
     let handle = content.handle();
     // A snapshot that is lost must not be taken again, because it would have later data.
     if content.is_ready {
@@ -45,7 +49,7 @@ fn take(content: &Content, observed: &VolumeObservation, room: &mut Room) -> Nex
     }
     let (volume, stored) = observed.find(content.source.as_ref())?;
     if !observed.stored.contains_key(&handle) {
-        room.add(stored.data_bytes)?;
+        capacity.add(stored.data_bytes)?;
     }
-    Ok(content.target.has(FINALIZER).then_some(Effect::SnapshotVolume(volume, handle)))
+    Ok(content.target.has_finalizer(FINALIZER).then_some(Effect::SnapshotVolume(volume, handle)))
 }

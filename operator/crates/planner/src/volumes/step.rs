@@ -50,14 +50,14 @@ crate::effect::effects! {
 }
 
 impl Effect {
-    pub(super) fn protect(target: &Target) -> Self {
+    pub(super) fn add_finalizer(target: &Target) -> Self {
         let finalizers = [target.finalizers.as_slice(), &[FINALIZER.to_owned()]].concat();
         Self::AddVolumeFinalizer(Patch::new(target, json!({"metadata": {"finalizers": finalizers}})))
     }
 
-    pub(super) fn release(target: &Target, finalizer: &str) -> Option<Self> {
+    pub(super) fn remove_finalizer(target: &Target, finalizer: &str) -> Option<Self> {
         let others: Vec<_> = target.finalizers.iter().filter(|found| *found != finalizer).collect();
-        target.has(finalizer).then(|| {
+        target.has_finalizer(finalizer).then(|| {
             Self::RemoveVolumeFinalizer(Patch::new(target, json!({"metadata": {"finalizers": others}})))
         })
     }

@@ -26,7 +26,7 @@ fn cluster() -> VolumeObservation {
         stored: [].into(),
         machines: vec![machine("a"), machine("b")],
         shares_kernel: true,
-        room: Room::new("local".to_owned(), Some(10 * GI), 5 * GI),
+        capacity: Capacity::new("local".to_owned(), Some(10 * GI), 5 * GI),
         now: jiff::Timestamp::UNIX_EPOCH,
     };
     observed.with(Resource::StorageClass, "seedbed", json!({"provisioner": DRIVER}), &json!({}))

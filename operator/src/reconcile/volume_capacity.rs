@@ -4,7 +4,7 @@ use kube::ResourceExt;
 use seedbed_crds::{DevCluster, HypervisorHost, Quantity};
 use seedbed_hypervisor::HostInfo;
 use seedbed_planner::capacity::Usage;
-use seedbed_planner::volumes::Room;
+use seedbed_planner::volumes::Capacity;
 
 use crate::cache::readable;
 use crate::hosts::capacity::{claim, disk_claim, host_capacity};
@@ -26,8 +26,8 @@ pub fn stored_bytes(host: &str, except: Option<&DevCluster>, ctx: &ControllerCon
     readable(&clusters).filter(counts).map(bytes).fold(ctx.caches.snapshot_bytes(host), u64::saturating_add)
 }
 
-/// Returns the room that the cluster would have without any volumes.
-pub fn of(cluster: &DevCluster, host: &HypervisorHost, info: &HostInfo, ctx: &ControllerContext) -> Room {
+/// Returns the capacity that the cluster would have without any volumes.
+pub fn of(cluster: &DevCluster, host: &HypervisorHost, info: &HostInfo, ctx: &ControllerContext) -> Capacity {
     let name = host.name_any();
     let machines: Vec<_> = ctx.caches.machines_on_host(&name).filter(machine::is_allocated).collect();
     let reservations = Reservations::on_host(&name, None, &ctx.caches);
@@ -37,5 +37,5 @@ pub fn of(cluster: &DevCluster, host: &HypervisorHost, info: &HostInfo, ctx: &Co
         .chain([disk_claim(stored_bytes(&name, Some(cluster), ctx))])
         .collect();
     let left = Usage::new(host_capacity(info, &host.spec), &taken, &[]).disk_left();
-    Room::new(name, host.spec.storage_per_cluster.as_ref().and_then(Quantity::bytes), left)
+    Capacity::new(name, host.spec.storage_per_cluster.as_ref().and_then(Quantity::bytes), left)
 }

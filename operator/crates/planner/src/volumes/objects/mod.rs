@@ -84,7 +84,7 @@ impl Target {
         }
     }
 
-    pub(super) fn has(&self, finalizer: &str) -> bool {
+    pub(super) fn has_finalizer(&self, finalizer: &str) -> bool {
         self.finalizers.iter().any(|found| found == finalizer)
     }
 

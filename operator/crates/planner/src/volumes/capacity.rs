@@ -7,7 +7,7 @@ const MAX_COUNT: usize = 500;
 const DEFAULT_QUOTA: u64 = 500 << 30;
 
 #[derive(Debug, Clone)]
-pub struct Room {
+pub struct Capacity {
     host: String,
     quota: u64,
     on_host: u64,
@@ -15,8 +15,8 @@ pub struct Room {
     count: usize,
 }
 
-impl Room {
-    /// Returns the room of a cluster without volumes. `on_host` is what all machines, snapshots and other clusters leave.
+impl Capacity {
+    /// Returns the capacity of a cluster without volumes. `on_host` is what all machines, snapshots and other clusters leave.
     pub fn new(host: String, quota: Option<u64>, on_host: u64) -> Self {
         Self { host, quota: quota.unwrap_or(DEFAULT_QUOTA), on_host, used: 0, count: 0 }
     }
@@ -26,7 +26,7 @@ impl Room {
         Self { used: self.used.saturating_add(bytes), count: self.count + 1, ..self }
     }
 
-    /// Takes the room for a new volume or snapshot, or returns what is missing.
+    /// Takes the capacity for a new volume or snapshot, or returns what is missing.
     pub(super) fn add(&mut self, bytes: u64) -> Result<(), String> {
         if self.count >= MAX_COUNT {
             return Err(format!(
