@@ -116,7 +116,7 @@ fn scripts_have_branches_for_the_addons() {
 
 #[test]
 fn all_parts_of_the_csi_driver_have_the_same_names() {
-    use seedbed_planner::volumes::{DRIVER, IMAGE};
+    use seedbed_planner::volumes::driver::{DRIVER, IMAGE};
     let chart = |file: &str| format!("{OWN_CHARTS_AND_VALUES}/{file}.yaml");
     for (file, name) in [
         ("images/csi-image".to_owned(), IMAGE),

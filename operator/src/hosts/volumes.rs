@@ -10,7 +10,7 @@ use seedbed_hypervisor::{
     VolumeSpec,
 };
 use seedbed_planner::names;
-use seedbed_planner::volumes::{Handle, Stored, volume_prefix};
+use seedbed_planner::volumes::{Handle, Sharing, Stored, volume_prefix};
 
 use crate::hosts::guest::{cluster_owner, machine_owner};
 use crate::kube_ext::metadata;
@@ -95,28 +95,32 @@ impl ClusterVolumes {
         Ok(())
     }
 
-    fn attached(&self, handle: &Handle, shared: bool) -> AttachedVolume {
-        AttachedVolume { volume: self.name(handle), serial: handle.to_string(), shared }
+    fn attached(&self, handle: &Handle, sharing: Sharing) -> AttachedVolume {
+        AttachedVolume {
+            volume: self.name(handle),
+            serial: handle.to_string(),
+            shared: sharing == Sharing::Shared,
+        }
     }
 
     pub async fn attach(
         &self,
         handle: &Handle,
         machine: &DevMachine,
-        shared: bool,
+        sharing: Sharing,
     ) -> Result<(), HypervisorError> {
         let (domain, owner) = self.domain_of(machine);
-        self.hypervisor.attach_volume(&domain, &owner, &self.attached(handle, shared)).await
+        self.hypervisor.attach_volume(&domain, &owner, &self.attached(handle, sharing)).await
     }
 
     pub async fn detach(
         &self,
         handle: &Handle,
         machine: &DevMachine,
-        shared: bool,
+        sharing: Sharing,
     ) -> Result<(), HypervisorError> {
         let (domain, owner) = self.domain_of(machine);
-        self.hypervisor.detach_volume(&domain, &owner, &self.attached(handle, shared)).await
+        self.hypervisor.detach_volume(&domain, &owner, &self.attached(handle, sharing)).await
     }
 
     /// Copies a volume while its file system, and no other, is frozen on the `machines` that have it.

@@ -17,13 +17,13 @@ macro_rules! effects {
     (
         $(#[$meta:meta])*
         pub enum $name:ident of $kind:literal {
-            $($(#[$doc:meta])* $variant:ident $(($($type:ty),+))? => $words:literal,)+
+            $($(#[$doc:meta])* $variant:ident $(($($type:ty),+))? $({$($field:ident: $field_type:ty),+})? => $words:literal,)+
         }
     ) => {
         $(#[$meta])*
         #[derive(Debug, Clone, PartialEq, Eq, strum::IntoStaticStr, strum::VariantNames)]
         pub enum $name {
-            $($(#[$doc])* $variant $(($($type),+))?,)+
+            $($(#[$doc])* $variant $(($($type),+))? $({$($field: $field_type),+})?,)+
         }
 
         impl $crate::effect::Effect for $name {

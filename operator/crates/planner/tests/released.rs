@@ -11,9 +11,7 @@ use seedbed_crds::{ClusterPool, DevCluster, DevMachine, NodePool};
 use seedbed_planner::cluster_pool::source::Revision;
 use seedbed_planner::machine_template::{FileContents, Template, control_plane_hash, worker_hash};
 use seedbed_planner::upgrade::Version;
-use seedbed_planner::volumes::{
-    self, Capacity, Handle, Machine, Objects, Resource, Stored, VolumeObservation,
-};
+use seedbed_planner::volumes::{self, Capacity, Handle, Machine, Objects, Stored, VolumeObservation};
 use seedbed_planner::{addons, names};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -102,19 +100,24 @@ fn revisions_of_cluster_pools_stay_the_same() {
 }
 
 fn storage_objects(release: &str) -> Objects {
-    let mut found = Objects::default();
-    for resource in [
-        Resource::StorageClass,
-        Resource::PersistentVolumeClaim,
-        Resource::PersistentVolume,
-        Resource::VolumeAttachment,
-        Resource::VolumeSnapshotContent,
-    ] {
-        for object in objects::<Value>(release, "volumes.json", &resource.to_string()) {
-            found.add(resource, &object);
-        }
+    let file = "volumes.json";
+    let mut storage = Objects::default();
+    for class in objects(release, file, "StorageClass") {
+        storage.add_class(class);
     }
-    found
+    for claim in objects(release, file, "PersistentVolumeClaim") {
+        storage.add_claim(claim);
+    }
+    for volume in objects(release, file, "PersistentVolume") {
+        storage.add_volume(volume);
+    }
+    for attachment in objects(release, file, "VolumeAttachment") {
+        storage.add_attachment(attachment);
+    }
+    for content in objects(release, file, "VolumeSnapshotContent") {
+        storage.add_content(content);
+    }
+    storage
 }
 
 /// Returns the volumes and volume snapshots that a cluster has in the storage pool.

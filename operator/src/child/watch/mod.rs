@@ -223,7 +223,8 @@ impl ClusterWatcher {
         changed();
         self.wait_for(|state| &state.storage).await;
         let watches = storage::KINDS.iter().map(|kind| async {
-            let selection = Selection { path: kind.path(""), labels: None, fields: None };
+            let path = DynamicObject::url_path(&storage::api_resource(*kind), None);
+            let selection = Selection { path, labels: None, fields: None };
             loop {
                 let follow = async {
                     let version = Box::pin(selection.list(&self.connection, drop::<Any>)).await?;

@@ -1,8 +1,9 @@
 //! Executes one effect on a volume. Every effect is idempotent.
 
 use kube::ResourceExt;
+use seedbed_crds::DevMachine;
 use seedbed_hypervisor::PowerState;
-use seedbed_planner::volumes::{Effect, Resource};
+use seedbed_planner::volumes::{Effect, Handle};
 
 use super::observe::Scope;
 use crate::error::ReconcileError;
@@ -11,12 +12,6 @@ use crate::reconcile::ControllerContext;
 
 pub async fn execute(effect: Effect, scope: &Scope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
     let Scope { storage, volumes, machines, .. } = scope;
-    let machine = |name: &str| {
-        machines
-            .iter()
-            .find(|found| found.name_any() == name)
-            .ok_or_else(|| ReconcileError::Gone { object: format!("DevMachine {name}") })
-    };
     match effect {
         Effect::AddVolumeFinalizer(patch)
         | Effect::RemoveVolumeFinalizer(patch)
@@ -24,41 +19,60 @@ pub async fn execute(effect: Effect, scope: &Scope, ctx: &ControllerContext) -> 
         | Effect::RecordAttachment(patch)
         | Effect::RecordVolumeSnapshot(patch)
         | Effect::RecordVolumeError(patch) => storage.patch(&patch).await?,
-        Effect::RecordExpansion(claim, volume) => {
+        Effect::RecordExpansion { claim, volume } => {
             storage.patch(&claim).await?;
             storage.patch(&volume).await?;
         }
-        Effect::CreatePersistentVolume(object) => storage.create(Resource::PersistentVolume, object).await?,
-        Effect::PublishVolumeEvent(object) => storage.create(Resource::Event, object).await?,
-        Effect::CreateShareServer(objects) => {
-            for (resource, object) in objects {
-                storage.create(resource, object).await?;
-            }
+        Effect::CreatePersistentVolume(volume) => storage.create(&volume.persistent_volume()).await?,
+        Effect::PublishVolumeEvent(warning) => storage.create(&warning.event()).await?,
+        Effect::CreateShareServer(server) => {
+            storage.create(&server.persistent_volume()).await?;
+            storage.create(&server.claim()).await?;
+            storage.create(&server.service()).await?;
+            storage.create(&server.deployment()).await?;
         }
         Effect::DeletePersistentVolume(target) | Effect::DeleteShareServer(target) => {
             storage.delete(&target).await?;
         }
-        Effect::CreateVolume(handle, bytes, snapshot) => {
-            volumes.create(&handle, bytes, snapshot.as_ref()).await?;
+        Effect::CreateVolume { volume, bytes, from_snapshot } => {
+            volumes.create(&volume, bytes, from_snapshot.as_ref()).await?;
         }
-        Effect::SnapshotVolume(volume, snapshot) => volumes.snapshot(&volume, &snapshot, machines).await?,
-        Effect::GrowVolume(handle, bytes) => volumes.grow(&handle, bytes).await?,
+        Effect::SnapshotVolume { volume, snapshot } => volumes.snapshot(&volume, &snapshot, machines).await?,
+        Effect::GrowVolume { volume, bytes } => volumes.grow(&volume, bytes).await?,
         Effect::DeleteVolume(handle) => volumes.delete(&handle).await?,
-        Effect::AttachVolume(handle, name, shared) => {
-            volumes.attach(&handle, machine(&name)?, shared).await?;
+        Effect::AttachVolume { volume, machine, sharing } => {
+            volumes.attach(&volume, find_machine(machines, &machine)?, sharing).await?;
         }
-        Effect::DetachVolume(handle, name, shared) => {
-            let machine = machine(&name)?;
-            volumes.detach(&handle, machine, shared).await?;
-            if machine.metadata.deletion_timestamp.is_none()
-                && volumes.domain(machine).await?.is_some_and(|domain| domain.power == PowerState::Off)
-            {
-                let note = format!(
-                    "powered off, because Kubernetes detached volume {handle} while the machine was still using it"
-                );
-                ctx.events.publish(machine, EventType::Warning, "PoweredOffForVolume", "Detach", note).await;
-            }
+        Effect::DetachVolume { volume, machine, sharing } => {
+            let machine = find_machine(machines, &machine)?;
+            volumes.detach(&volume, machine, sharing).await?;
+            report_power_cut(&volume, machine, scope, ctx).await?;
         }
+    }
+    Ok(())
+}
+
+fn find_machine<'a>(machines: &'a [DevMachine], name: &str) -> Result<&'a DevMachine, ReconcileError> {
+    let machine = machines.iter().find(|machine| machine.name_any() == name);
+    machine.ok_or_else(|| ReconcileError::Gone { object: format!("DevMachine {name}") })
+}
+
+/// Publishes an event if detaching the volume has powered the machine off.
+async fn report_power_cut(
+    volume: &Handle,
+    machine: &DevMachine,
+    scope: &Scope,
+    ctx: &ControllerContext,
+) -> Result<(), ReconcileError> {
+    if machine.metadata.deletion_timestamp.is_some() {
+        return Ok(());
+    }
+    let domain = scope.volumes.domain(machine).await?;
+    if domain.is_some_and(|domain| domain.power == PowerState::Off) {
+        let note = format!(
+            "powered off, because Kubernetes detached volume {volume} while the machine was still using it"
+        );
+        ctx.events.publish(machine, EventType::Warning, "PoweredOffForVolume", "Detach", note).await;
     }
     Ok(())
 }

@@ -56,8 +56,7 @@ struct Failure {
 
 enum Outcome {
     Progress,
-    /// With the time until the next attempt.
-    Problem(String, Duration),
+    Problem { message: String, retry_after: Duration },
 }
 
 struct Reconciler {
@@ -78,14 +77,14 @@ impl Reconciler {
             let outcome = match step.action.clone() {
                 Ok(effect) => self.attempt(effect, &scope).await,
                 // No watch reports that the host has room again.
-                Err(problem) => Outcome::Problem(problem, RETRY_INTERVAL),
+                Err(message) => Outcome::Problem { message, retry_after: RETRY_INTERVAL },
             };
             match outcome {
                 Outcome::Progress => delay = Duration::ZERO,
-                Outcome::Problem(problem, pause) => {
-                    self.show_in_cluster(&step, &problem, &scope).await;
-                    problems.push(step.describe(&problem));
-                    delay = delay.min(pause);
+                Outcome::Problem { message, retry_after } => {
+                    self.show_in_cluster(&step, &message, &scope).await;
+                    problems.push(step.describe(&message));
+                    delay = delay.min(retry_after);
                 }
             }
         }
@@ -97,27 +96,29 @@ impl Reconciler {
         effect::execute(
             metadata::describe(&scope.cluster),
             effect.clone(),
-            execute::execute(effect, scope, &self.ctx),
+            Box::pin(execute::execute(effect, scope, &self.ctx)),
         )
         .await
     }
 
     async fn attempt(&self, effect: Effect, scope: &Scope) -> Outcome {
-        let (key, clock) = (format!("{} {effect:?}", metadata::uid(&scope.cluster)), &self.ctx.clock);
+        let key = format!("{} {effect:?}", metadata::uid(&scope.cluster));
+        let clock = &self.ctx.clock;
         let last = self.failures.get(&key, clock.elapsed());
-        if let Some(last) = last.as_ref().filter(|last| clock.elapsed() < last.at + last.pause) {
-            return Outcome::Problem(
-                last.message.clone(),
-                (last.at + last.pause).saturating_sub(clock.elapsed()),
-            );
+        if let Some(last) = &last {
+            let retry_after = (last.at + last.pause).saturating_sub(clock.elapsed());
+            if !retry_after.is_zero() {
+                return Outcome::Problem { message: last.message.clone(), retry_after };
+            }
         }
         match self.execute(effect, scope).await {
             Err(error) if !error.is_conflict() => {
                 tracing::warn!(%error, "failed to change a volume");
-                let (message, at) = (error.to_string(), clock.elapsed());
+                let message = error.to_string();
+                let at = clock.elapsed();
                 let pause = last.map_or(POLL_INTERVAL, |last| MAX_PAUSE.min(last.pause * 2));
                 self.failures.insert(&key, Failure { message: message.clone(), at, pause }, at);
-                Outcome::Problem(message, pause)
+                Outcome::Problem { message, retry_after: pause }
             }
             _ => {
                 self.failures.remove(&key);
@@ -130,19 +131,21 @@ impl Reconciler {
     async fn show_in_cluster(&self, step: &Step, problem: &str, scope: &Scope) {
         let clock = &self.ctx.clock;
         let Some(effect) = step.report(problem, clock.now()) else { return };
-        let Effect::PublishVolumeEvent(event) = &effect else {
-            return drop(self.attempt(effect, scope).await);
+        let Effect::PublishVolumeEvent(warning) = &effect else {
+            self.attempt(effect, scope).await;
+            return;
         };
-        let key = format!("{} {}", metadata::uid(&scope.cluster), event["metadata"]["name"]);
+        let key = format!("{} {}", metadata::uid(&scope.cluster), warning.name());
         if self.published.get(&key, clock.elapsed()).is_none() && self.execute(effect, scope).await.is_ok() {
             self.published.insert(&key, (), clock.elapsed());
         }
     }
 
     fn report(&self, cluster: &DevCluster, observed: &VolumeObservation, problems: Vec<String>) {
-        let (ctx, uid) = (&self.ctx, metadata::uid(cluster));
-        let (report, now) =
-            (Arc::new(VolumeReport { volumes: observed.status(), problems }), ctx.clock.elapsed());
+        let ctx = &self.ctx;
+        let uid = metadata::uid(cluster);
+        let report = Arc::new(VolumeReport { volumes: observed.status(), problems });
+        let now = ctx.clock.elapsed();
         let has_changed = ctx.volume_reports.get(&uid, now).as_ref() != Some(&report);
         ctx.volume_reports.insert(&uid, report, now);
         if has_changed {

@@ -71,7 +71,8 @@ pub async fn load(cached: &DevCluster, ctx: &ControllerContext) -> Result<Option
 }
 
 pub async fn observe(scope: &Scope, ctx: &ControllerContext) -> Result<VolumeObservation, ReconcileError> {
-    let (objects, mut machines) = (scope.storage.objects().await?, Vec::new());
+    let objects = scope.storage.objects().await?;
+    let mut machines = Vec::new();
     for found in &scope.machines {
         let domain = scope.volumes.domain(found).await?;
         let attached = domain.iter().flat_map(|domain| &domain.attached_volumes);

@@ -1,121 +1,186 @@
 //! Gives each machine the volumes that `VolumeAttachments` ask for, and no others.
 //!
-//! A machine loses its volumes with its power, and gets them again here. Only Kubernetes decides when a volume leaves a node, so a dead
-//! node keeps its volumes as long as in production.
+//! Attachments do not survive a power-off, so a machine that has restarted gets its volumes again here. Only Kubernetes decides when a
+//! volume leaves a node, so a dead node keeps its volumes as long as in production.
 
-use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::driver::FINALIZER;
 use super::handle::Handle;
-use super::objects::{Attachment, FINALIZER};
-use super::observation::VolumeObservation;
-use super::step::{Effect, Next, Patch, Step};
+use super::objects::{Attachment, Volume};
+use super::observation::{Machine, StoredVolume, VolumeObservation};
+use super::patch::{Change, Patch};
+use super::step::{Effect, Next, Sharing, Step};
+use crate::zones;
 
 pub(super) fn decide(observed: &VolumeObservation) -> Vec<Step> {
-    let all: Vec<_> =
-        observed.objects.attachments.iter().map(|found| (found, device_of(found, observed))).collect();
-    let (mut steps, mut leaving) = (Vec::new(), Vec::new());
+    let mut plan = Plan::new(observed);
+    let mut steps = Vec::new();
     for machine in &observed.machines {
         for handle in machine.attached.keys() {
-            let own = all
-                .iter()
-                .filter(|(found, device)| found.node == machine.node && device.as_ref() == Some(handle));
-            let own: Vec<_> = own.map(|(found, _)| &found.target).collect();
-            if own.iter().all(|target| target.deleting) {
-                let is_shared = is_mounted_together(handle, observed) || observed.holders(handle).count() > 1;
-                let effect = Effect::DetachVolume(handle.clone(), machine.name.clone(), is_shared);
-                steps.extend(Step::new(own.first().copied(), "FailedDetachVolume", Ok(Some(effect))));
-                leaving.extend(own);
-            }
+            steps.extend(plan.detach_if_unwanted(handle, machine));
         }
     }
-    let mut promised = Vec::new();
-    for (attachment, _) in all.iter().filter(|(found, _)| !leaving.contains(&&found.target)) {
-        let target = &attachment.target;
-        let next = if target.deleting {
-            Ok(Effect::remove_finalizer(target, FINALIZER))
-        } else {
-            attach(attachment, observed, &mut promised)
-        };
-        steps.extend(Step::new(Some(target), "FailedAttachVolume", next));
+    for attachment in &observed.objects.attachments {
+        let next =
+            if attachment.target.is_deleting { Ok(plan.finish(attachment)) } else { plan.attach(attachment) };
+        steps.extend(Step::new(Some(&attachment.target), "FailedAttachVolume", next));
     }
     steps
 }
 
-fn is_mounted_together(handle: &Handle, observed: &VolumeObservation) -> bool {
-    observed.shares_kernel
-        && observed.objects.volumes_of(handle).map(|volume| volume.is_shared).min() == Some(true)
+/// One decision about all attachments.
+struct Plan<'a> {
+    observed: &'a VolumeObservation,
+    /// The attachments that ask for each volume as a device.
+    by_device: BTreeMap<&'a Handle, Vec<&'a Attachment>>,
+    /// The names of the attachments whose volumes earlier steps detach.
+    detaching: BTreeSet<&'a str>,
+    /// The volumes that earlier steps attach.
+    attaching: BTreeSet<Handle>,
+}
+
+impl<'a> Plan<'a> {
+    fn new(observed: &'a VolumeObservation) -> Self {
+        let mut by_device: BTreeMap<&Handle, Vec<&Attachment>> = BTreeMap::new();
+        for attachment in &observed.objects.attachments {
+            if let Some(handle) = device_of(attachment, observed) {
+                by_device.entry(handle).or_default().push(attachment);
+            }
+        }
+        Self { observed, by_device, detaching: BTreeSet::new(), attaching: BTreeSet::new() }
+    }
+
+    fn attachments_of(&self, device: &Handle) -> Vec<&'a Attachment> {
+        self.by_device.get(device).cloned().unwrap_or_default()
+    }
+
+    fn detach_if_unwanted(&mut self, handle: &Handle, machine: &Machine) -> Option<Step> {
+        let mut attachments = self.attachments_of(handle);
+        attachments.retain(|attachment| attachment.node == machine.node);
+        if attachments.iter().any(|attachment| !attachment.target.is_deleting) {
+            return None;
+        }
+        for attachment in &attachments {
+            self.detaching.insert(&attachment.target.name);
+        }
+        // An exclusive detach waits until the device is gone, which cannot happen while another machine has it.
+        let has_other_holders = self.observed.holders(handle).count() > 1;
+        let sharing = if has_other_holders { Sharing::Shared } else { self.sharing(handle) };
+        let effect = Effect::DetachVolume { volume: handle.clone(), machine: machine.name.clone(), sharing };
+        let subject = attachments.first().map(|attachment| &attachment.target);
+        Step::new(subject, "FailedDetachVolume", Ok(Some(effect)))
+    }
+
+    /// Lets a deleted attachment go once its volume is detached. Kubernetes then gives the volume to the next node.
+    fn finish(&self, attachment: &Attachment) -> Option<Effect> {
+        if self.detaching.contains(attachment.target.name.as_str()) {
+            return None;
+        }
+        Effect::remove_finalizer(&attachment.target, FINALIZER)
+    }
+
+    fn attach(&mut self, attachment: &Attachment) -> Next {
+        let observed = self.observed;
+        let Some(volume) = observed.objects.volumes.get(&attachment.volume_name) else {
+            return Err(format!("PersistentVolume \"{}\" not found", attachment.volume_name));
+        };
+        let stored = observed.find(volume.handle.as_ref())?;
+        if !observed.needs_server(volume) {
+            return self.attach_device(attachment, volume, stored);
+        }
+        match observed.objects.server_addresses.get(&stored.handle) {
+            Some(address) => Ok(record_server(attachment, address)),
+            None => Ok(None),
+        }
+    }
+
+    fn attach_device(&mut self, attachment: &Attachment, volume: &Volume, stored: StoredVolume) -> Next {
+        let node = &attachment.node;
+        let handle = stored.handle;
+        let Some(machine) = self.observed.machine(node).filter(|machine| machine.is_running) else {
+            if attachment.is_attached {
+                return Ok(None);
+            }
+            return Err(format!("the machine of node {node} is not running"));
+        };
+        // After an expansion, the machine learns the new size from another attach.
+        if machine.attached.get(&handle) == Some(&stored.bytes) {
+            return Ok(record_device(attachment, handle));
+        }
+        if let Some(problem) = machine.problem() {
+            return Err(problem);
+        }
+        if !attachment.is_attached && !zones::allows(&volume.zones, machine.zone.as_ref()) {
+            return Err(format!(
+                "volume {handle} is in zone {}, and node {node} is not",
+                volume.zones.join(", ")
+            ));
+        }
+        let sharing = self.sharing(&handle);
+        if sharing == Sharing::Exclusive
+            && let Some(other) = self.other_node(&handle, node)
+        {
+            return Err(format!("volume {handle} is still attached to node {other}"));
+        }
+        if !attachment.target.has_finalizer(FINALIZER) {
+            return Ok(Some(Effect::add_finalizer(&attachment.target)));
+        }
+        if sharing == Sharing::Exclusive && self.attaching.contains(&handle) {
+            return Ok(None);
+        }
+        self.attaching.insert(handle.clone());
+        Ok(Some(Effect::AttachVolume { volume: handle, machine: machine.name.clone(), sharing }))
+    }
+
+    /// Machines may mount one device together if they share a kernel, if the device has a `PersistentVolume`, and if all its
+    /// `PersistentVolumes` are shared.
+    fn sharing(&self, handle: &Handle) -> Sharing {
+        let volumes = self.observed.objects.volumes_of(handle);
+        if self.observed.shares_kernel && !volumes.is_empty() && volumes.iter().all(|volume| volume.is_shared)
+        {
+            Sharing::Shared
+        } else {
+            Sharing::Exclusive
+        }
+    }
+
+    /// Returns another node that has the volume, or that gets it back when its machine starts.
+    fn other_node(&self, handle: &Handle, node: &str) -> Option<String> {
+        if let Some(holder) = self.observed.holders(handle).find(|machine| machine.node != node) {
+            return Some(holder.node.clone());
+        }
+        let attachments = self.attachments_of(handle);
+        let granted = attachments.iter().find(|other| other.is_attached && other.node != node)?;
+        Some(granted.node.clone())
+    }
 }
 
 /// Returns the volume that the node needs as a device. The status remembers it, in case a user forces the deletion of the
 /// `PersistentVolume` under a running pod.
-fn device_of(attachment: &Attachment, observed: &VolumeObservation) -> Option<Handle> {
-    match observed.objects.volume(&attachment.volume) {
-        Some(volume) => volume.handle.clone().filter(|_| observed.shares_kernel || !volume.is_shared),
-        None => Handle::parse(attachment.metadata["device"].as_str()?),
+fn device_of<'a>(attachment: &'a Attachment, observed: &'a VolumeObservation) -> Option<&'a Handle> {
+    match observed.objects.volumes.get(&attachment.volume_name) {
+        Some(volume) if observed.needs_server(volume) => None,
+        Some(volume) => volume.handle.as_ref(),
+        None => attachment.recorded_device.as_ref(),
     }
 }
 
-/// `promised` has the volumes that earlier steps of this decision attach.
-fn attach(attachment: &Attachment, observed: &VolumeObservation, promised: &mut Vec<Handle>) -> Next {
-    let Attachment { target, node, volume: name, .. } = attachment;
-    let volume =
-        observed.objects.volume(name).ok_or_else(|| format!("PersistentVolume \"{name}\" not found"))?;
-    let (handle, stored) = observed.find(volume.handle.as_ref())?;
-    let record = |key: &str, value: String| {
-        let is_current =
-            attachment.is_attached && attachment.metadata[key] == value && target.error.is_none();
-        let status = json!({"status": {"attached": true, "attachmentMetadata": {key: value}, "attachError": null, "detachError": null}});
-        (!is_current).then(|| Effect::RecordAttachment(Patch::new(target, status)))
-    };
-    if volume.is_shared && !observed.shares_kernel {
-        let address = observed.objects.servers.get(&handle).and_then(|server| server.address.as_ref());
-        return Ok(address.and_then(|address| record("server", address.clone())));
+fn record_device(attachment: &Attachment, volume: Handle) -> Option<Effect> {
+    if reports_success(attachment) && attachment.recorded_device.as_ref() == Some(&volume) {
+        return None;
     }
-    let Some(machine) = observed.machine(node).filter(|machine| machine.is_running) else {
-        return if attachment.is_attached {
-            Ok(None)
-        } else {
-            Err(format!("the machine of node {node} is not running"))
-        };
-    };
-    if machine.attached.get(&handle) == Some(&stored.bytes) {
-        return Ok(record("device", handle.to_string()));
-    }
-    machine.problem().map_or(Ok(()), Err)?;
-    if !attachment.is_attached && !crate::zones::allows(&volume.zones, machine.zone.as_ref()) {
-        return Err(format!(
-            "volume {handle} is in zone {}, and node {node} is not",
-            volume.zones.join(", ")
-        ));
-    }
-    let is_shared = is_mounted_together(&handle, observed);
-    if let Some(other) = other_node(attachment, &handle, observed).filter(|_| !is_shared) {
-        return Err(format!("volume {handle} is still attached to node {other}"));
-    }
-    if !target.has_finalizer(FINALIZER) {
-        return Ok(Some(Effect::add_finalizer(target)));
-    }
-    if !is_shared && promised.contains(&handle) {
-        return Ok(None);
-    }
-    promised.push(handle.clone());
-    Ok(Some(Effect::AttachVolume(handle, machine.name.clone(), is_shared)))
+    Some(Effect::RecordAttachment(Patch::new(&attachment.target, Change::AttachedAsDevice { volume })))
 }
 
-/// Returns another node that has the volume, or that gets it back when its machine starts.
-fn other_node<'a>(
-    own: &Attachment,
-    handle: &'a Handle,
-    observed: &'a VolumeObservation,
-) -> Option<&'a String> {
-    let granted = observed
-        .objects
-        .attachments
-        .iter()
-        .filter(|other| other.is_attached && device_of(other, observed).as_ref() == Some(handle));
-    observed
-        .holders(handle)
-        .map(|machine| &machine.node)
-        .chain(granted.map(|other| &other.node))
-        .find(|node| **node != own.node)
+fn record_server(attachment: &Attachment, address: &str) -> Option<Effect> {
+    if reports_success(attachment) && attachment.recorded_server.as_deref() == Some(address) {
+        return None;
+    }
+    let change = Change::AttachedThroughServer { address: address.to_owned() };
+    Some(Effect::RecordAttachment(Patch::new(&attachment.target, change)))
+}
+
+fn reports_success(attachment: &Attachment) -> bool {
+    attachment.is_attached && attachment.target.error.is_none()
 }

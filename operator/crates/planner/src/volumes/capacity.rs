@@ -22,8 +22,9 @@ impl Capacity {
     }
 
     /// Counts a volume that exists, whether it fits or not.
-    pub(super) fn with_existing(self, bytes: u64) -> Self {
-        Self { used: self.used.saturating_add(bytes), count: self.count + 1, ..self }
+    pub(super) fn count_existing(&mut self, bytes: u64) {
+        self.used = self.used.saturating_add(bytes);
+        self.count += 1;
     }
 
     /// Takes the capacity for a new volume or snapshot, or returns what is missing.
@@ -41,19 +42,21 @@ impl Capacity {
 
     /// Takes this much space, or returns what is missing.
     pub fn take(&mut self, bytes: u64) -> Result<(), String> {
-        let (host, needed) = (&self.host, display(bytes));
-        let [of_quota, of_host] = [self.quota, self.on_host].map(|limit| limit.saturating_sub(self.used));
-        if bytes > of_quota {
+        let host = &self.host;
+        let needed = display(bytes);
+        let quota_left = self.quota.saturating_sub(self.used);
+        let host_left = self.on_host.saturating_sub(self.used);
+        if bytes > quota_left {
             return Err(format!(
                 "{needed} of storage is needed, but the cluster has {} left of its quota of {}: delete volumes or volume snapshots, or raise spec.storagePerCluster of HypervisorHost {host}",
-                display(of_quota),
+                display(quota_left),
                 display(self.quota)
             ));
         }
-        if bytes > of_host {
+        if bytes > host_left {
             return Err(format!(
                 "{needed} of storage is needed, but the host has {} left: delete volumes, machines or snapshots, or raise spec.diskOvercommitPercent of HypervisorHost {host}",
-                display(of_host)
+                display(host_left)
             ));
         }
         self.used += bytes;

@@ -74,8 +74,10 @@ impl Handle {
 
     pub fn of_volume(name: &str) -> Option<Self> {
         let (_, rest) = name.split_once('-').filter(|(cluster, _)| is_hex(cluster, CLUSTER_DIGITS))?;
-        rest.strip_suffix(VOLUME_SUFFIX)
-            .map_or_else(|| Self::new(true, rest.strip_suffix(COPY_SUFFIX)?), |id| Self::new(false, id))
+        match rest.strip_suffix(VOLUME_SUFFIX) {
+            Some(id) => Self::new(false, id),
+            None => Self::new(true, rest.strip_suffix(COPY_SUFFIX)?),
+        }
     }
 
     /// Returns the name of its copy in a `ClusterSnapshot`.

@@ -6,45 +6,46 @@
 mod attachments;
 mod capacity;
 mod claims;
+mod data_source;
+pub mod driver;
 mod handle;
 mod objects;
 mod observation;
+mod patch;
 mod persistent_volumes;
 mod request;
 mod share;
+mod size;
+pub mod snapshot_api;
 mod snapshots;
 mod step;
 #[cfg(test)]
 mod tests;
+mod warning;
 
 pub use capacity::Capacity;
 pub use handle::{Handle, cluster_id, cluster_of_volume, volume_prefix};
-pub use objects::{DRIVER, Objects, Resource, Target};
+pub use objects::{Kind, Objects, Target};
 pub use observation::{Machine, Stored, VolumeObservation};
-pub use share::IMAGE;
-pub use step::{Effect, Patch, Step};
+pub use patch::Patch;
+pub use step::{Effect, Sharing, Step};
 
 /// Returns at most one step for each object. The steps do not depend on each other, so one that fails holds up no other.
 pub fn decide(observed: &VolumeObservation) -> Vec<Step> {
-    let (objects, mut capacity) = (
-        &observed.objects,
-        observed
-            .stored
-            .iter()
-            .map(|(handle, stored)| stored.cost(handle))
-            .fold(observed.capacity.clone(), Capacity::with_existing),
-    );
-    // Pods wait for these, and a copy can take long.
+    let mut capacity = observed.capacity.clone();
+    for (handle, stored) in &observed.stored {
+        capacity.count_existing(stored.cost(handle));
+    }
+    // Attachments come first, because pods wait for them, and a copy can take long.
     let mut steps = attachments::decide(observed);
-    steps.extend(objects.claims.iter().filter_map(|claim| claims::decide(claim, observed, &mut capacity)));
-    steps.extend(
-        objects.contents.iter().filter_map(|content| snapshots::decide(content, observed, &mut capacity)),
-    );
-    steps.extend(
-        objects
-            .volumes
-            .iter()
-            .filter_map(|volume| persistent_volumes::decide(volume, observed, &mut capacity)),
-    );
+    for claim in &observed.objects.claims {
+        steps.extend(claims::decide(claim, observed, &mut capacity));
+    }
+    for content in &observed.objects.contents {
+        steps.extend(snapshots::decide(content, observed, &mut capacity));
+    }
+    for volume in observed.objects.volumes.values() {
+        steps.extend(persistent_volumes::decide(volume, observed, &mut capacity));
+    }
     steps
 }

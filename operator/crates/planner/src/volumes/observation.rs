@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::capacity::Capacity;
 use super::handle::Handle;
-use super::objects::Objects;
+use super::objects::{Objects, Volume};
 
 /// Every part is known. If a read fails, there is no decision.
 #[derive(Debug, Clone)]
@@ -40,6 +40,13 @@ impl Stored {
     }
 }
 
+/// A complete volume or snapshot that an object names.
+pub(super) struct StoredVolume {
+    pub handle: Handle,
+    pub bytes: u64,
+    pub data_bytes: u64,
+}
+
 #[derive(Debug, Clone, Default)]
 pub struct Machine {
     pub name: String,
@@ -67,13 +74,13 @@ impl VolumeObservation {
     }
 
     /// Returns the volume or snapshot that an object names, or says that the cluster does not have it.
-    pub(super) fn find(&self, handle: Option<&Handle>) -> Result<(Handle, Stored), String> {
+    pub(super) fn find(&self, handle: Option<&Handle>) -> Result<StoredVolume, String> {
         let advice = "`kubectl seedbed cluster describe` lists the handles of this cluster";
         let handle = handle.ok_or_else(|| format!("the handle is invalid: {advice}"))?;
         let stored = self
             .finished(handle)
             .ok_or_else(|| format!("this cluster has no {handle} on its host: {advice}"))?;
-        Ok((handle.clone(), stored))
+        Ok(StoredVolume { handle: handle.clone(), bytes: stored.bytes, data_bytes: stored.data_bytes })
     }
 
     pub(super) fn machine(&self, node: &str) -> Option<&Machine> {
@@ -84,23 +91,32 @@ impl VolumeObservation {
         self.machines.iter().filter(move |machine| machine.attached.contains_key(handle))
     }
 
+    /// Returns true if nodes reach the volume over NFS.
+    pub(super) fn needs_server(&self, volume: &Volume) -> bool {
+        volume.is_shared && !self.shares_kernel
+    }
+
     pub fn status(&self) -> Vec<VolumeStatus> {
+        self.stored
+            .iter()
+            .map(|(handle, stored)| VolumeStatus {
+                handle: handle.to_string(),
+                bytes: stored.cost(handle),
+                used_by: self.used_by(handle),
+                nodes: self.holders(handle).map(|machine| machine.node.clone()).collect(),
+            })
+            .collect()
+    }
+
+    /// Returns the name of the claim or of the `VolumeSnapshot`.
+    fn used_by(&self, handle: &Handle) -> Option<String> {
         let objects = &self.objects;
-        let user = |handle: &Handle| {
-            if !handle.is_snapshot() {
-                return Some(
-                    objects.volumes_of(handle).find_map(|volume| objects.claim_of(volume))?.target.key(),
-                );
-            }
-            let content = objects.contents.iter().find(|content| content.handle() == *handle)?;
-            Some(objects.snapshots.iter().find(|snapshot| snapshot.uid == content.snapshot_uid)?.key())
-        };
-        let status = |(handle, stored): (&Handle, &Stored)| VolumeStatus {
-            handle: handle.to_string(),
-            bytes: stored.cost(handle),
-            used_by: user(handle),
-            nodes: self.holders(handle).map(|machine| machine.node.clone()).collect(),
-        };
-        self.stored.iter().map(status).collect()
+        if handle.is_snapshot() {
+            let content = objects.contents.iter().find(|content| content.handle == *handle)?;
+            let snapshot = objects.snapshots.iter().find(|snapshot| content.belongs_to(snapshot))?;
+            return Some(snapshot.qualified_name());
+        }
+        let claim = objects.volumes_of(handle).into_iter().find_map(|volume| objects.claim_of(volume))?;
+        Some(claim.target.qualified_name())
     }
 }

@@ -1,90 +1,111 @@
 //! Expands and deletes the volumes of `PersistentVolumes`.
 
-use serde_json::json;
-
 use super::capacity::Capacity;
-use super::objects::{Claim, FINALIZER, Volume};
+use super::driver::FINALIZER;
+use super::handle::Handle;
+use super::objects::{Claim, Objects, Phase, Volume};
 use super::observation::VolumeObservation;
-use super::request::{quantity, rounded};
-use super::share;
-use super::step::{Effect, Next, Patch, Step, time};
+use super::patch::{Change, Patch};
+use super::share::ShareServer;
+use super::size;
+use super::step::{Effect, Next, Step};
 
 pub(super) fn decide(volume: &Volume, observed: &VolumeObservation, capacity: &mut Capacity) -> Option<Step> {
-    let (target, claim) = (&volume.target, observed.objects.claim_of(volume));
-    if !target.deleting && !target.has_finalizer(FINALIZER) {
+    let target = &volume.target;
+    if !target.is_deleting && !target.has_finalizer(FINALIZER) {
         return Step::new(Some(target), "VolumeFailed", Ok(Some(Effect::add_finalizer(target))));
     }
-    let is_discarded = volume.phase == "Released" && !volume.retains;
-    if claim.is_none() && (is_discarded || target.deleting && volume.phase != "Bound") {
-        return Step::new(Some(target), "VolumeFailedDelete", Ok(delete(volume, is_discarded, observed)));
-    }
-    let claim = claim.filter(|_| !volume.is_of_server)?;
-    Step::new(Some(&claim.target), "VolumeFailed", serve(volume, observed)).or_else(|| {
-        Step::new(Some(&claim.target), "VolumeResizeFailed", expand(volume, claim, observed, capacity))
-    })
-}
-
-/// The object is deleted before the data. That fails if a user has just changed its policy, and the finalizer keeps it meanwhile.
-fn delete(volume: &Volume, is_discarded: bool, observed: &VolumeObservation) -> Option<Effect> {
-    let (target, objects) = (&volume.target, &observed.objects);
-    if objects.attachments.iter().any(|attachment| attachment.volume == target.name) {
+    let Some(claim) = observed.objects.claim_of(volume) else {
+        return Step::new(Some(target), "VolumeFailedDelete", Ok(reclaim(volume, observed)));
+    };
+    if volume.is_of_server {
         return None;
     }
-    if !target.deleting {
-        return Some(Effect::DeletePersistentVolume(target.clone()));
+    if let Some(step) = Step::new(Some(&claim.target), "VolumeFailed", serve(volume, observed)) {
+        return Some(step);
     }
-    if let Some(handle) = volume
-        .handle
-        .as_ref()
-        .filter(|handle| !volume.is_of_server && objects.volumes_of(handle).count() == 1)
+    Step::new(Some(&claim.target), "VolumeResizeFailed", expand(volume, claim, observed, capacity))
+}
+
+/// Deletes what is no longer wanted of a volume without a claim.
+///
+/// The object is deleted before the data. That fails if a user has just changed its policy, and the finalizer keeps it meanwhile.
+fn reclaim(volume: &Volume, observed: &VolumeObservation) -> Option<Effect> {
+    let target = &volume.target;
+    let objects = &observed.objects;
+    if volume.phase == Phase::Bound
+        || objects.attachments.iter().any(|attachment| attachment.volume_name == target.name)
     {
-        if let Some(server) = objects.servers.get(handle).and_then(|server| server.deployment.as_ref()) {
-            return (!server.deleting).then(|| Effect::DeleteShareServer(server.clone()));
-        }
-        if is_discarded && observed.stored.contains_key(handle) {
-            let is_of_it =
-                |name: &str| objects.volume(name).is_some_and(|found| found.handle == volume.handle);
-            let is_used = observed.holders(handle).next().is_some()
-                || objects.attachments.iter().any(|found| is_of_it(&found.volume));
-            return (!is_used).then(|| Effect::DeleteVolume(handle.clone()));
-        }
+        return None;
     }
-    Effect::remove_finalizer(target, FINALIZER)
+    if !target.is_deleting {
+        return volume.is_discarded().then(|| Effect::DeletePersistentVolume(target.clone()));
+    }
+    let Some(handle) = handle_if_last(volume, objects) else {
+        return Effect::remove_finalizer(target, FINALIZER);
+    };
+    if let Some(server) = objects.server_deployments.get(handle) {
+        return if server.is_deleting { None } else { Some(Effect::DeleteShareServer(server.clone())) };
+    }
+    if !volume.is_discarded() || !observed.stored.contains_key(handle) {
+        return Effect::remove_finalizer(target, FINALIZER);
+    }
+    if is_in_use(handle, observed) {
+        return None;
+    }
+    Some(Effect::DeleteVolume(handle.clone()))
+}
+
+/// Returns the handle if no other `PersistentVolume` needs the data and its server.
+fn handle_if_last<'a>(volume: &'a Volume, objects: &Objects) -> Option<&'a Handle> {
+    let handle = volume.handle.as_ref()?;
+    let is_last = !volume.is_of_server && objects.volumes_of(handle).len() == 1;
+    is_last.then_some(handle)
+}
+
+/// Returns true if a machine has the volume, or if an attachment such as that of its NFS server asks for it.
+fn is_in_use(handle: &Handle, observed: &VolumeObservation) -> bool {
+    let objects = &observed.objects;
+    let mut requested =
+        objects.attachments.iter().filter_map(|attachment| objects.volumes.get(&attachment.volume_name));
+    observed.holders(handle).next().is_some()
+        || requested.any(|volume| volume.handle.as_ref() == Some(handle))
 }
 
 /// Reports a volume that is missing, and gives a shared one its NFS server if it needs one.
 fn serve(volume: &Volume, observed: &VolumeObservation) -> Next {
-    let (handle, _) = observed.find(volume.handle.as_ref())?;
-    let has_server = observed
-        .objects
-        .servers
-        .get(&handle)
-        .is_some_and(|server| server.address.is_some() && server.deployment.is_some());
-    Ok((volume.is_shared && !observed.shares_kernel && !has_server)
-        .then(|| Effect::CreateShareServer(share::objects(volume, &handle))))
-}
-
-/// The kubelet then grows the file system, and writes the new size to the claim.
-fn expand(volume: &Volume, claim: &Claim, observed: &VolumeObservation, capacity: &mut Capacity) -> Next {
-    if claim.bytes <= volume.bytes || claim.target.deleting {
+    let handle = observed.find(volume.handle.as_ref())?.handle;
+    let objects = &observed.objects;
+    let has_server =
+        objects.server_addresses.contains_key(&handle) && objects.server_deployments.contains_key(&handle);
+    if has_server || !observed.needs_server(volume) {
         return Ok(None);
     }
-    let ((handle, stored), bytes) = (observed.find(volume.handle.as_ref())?, rounded(claim.bytes));
-    if stored.bytes < bytes {
-        capacity.take(bytes - stored.bytes)?;
-        return Ok(Some(Effect::GrowVolume(handle, bytes)));
+    let server = ShareServer {
+        owner: volume.target.clone(),
+        handle,
+        bytes: volume.bytes,
+        fs_type: volume.fs_type.clone(),
+    };
+    Ok(Some(Effect::CreateShareServer(server)))
+}
+
+/// Grows the device. The kubelet then grows the file system, and writes the new size to the claim.
+fn expand(volume: &Volume, claim: &Claim, observed: &VolumeObservation, capacity: &mut Capacity) -> Next {
+    if claim.bytes <= volume.bytes || claim.target.is_deleting {
+        return Ok(None);
     }
-    let size = json!({"storage": quantity(stored.bytes)});
-    let status = json!({"status": {
-        "allocatedResources": size,
-        "allocatedResourceStatuses": {"storage": "NodeResizePending"},
-        "conditions": [{
-            "type": "FileSystemResizePending", "status": "True", "lastTransitionTime": time(observed.now),
-            "message": "the volume has its new size, and the file system follows when a pod uses it",
-        }],
-    }});
-    Ok(Some(Effect::RecordExpansion(
-        Patch::new(&claim.target, status),
-        Patch::new(&volume.target, json!({"spec": {"capacity": size}})),
-    )))
+    let stored = observed.find(volume.handle.as_ref())?;
+    let requested_bytes = size::round_up(claim.bytes);
+    if stored.bytes < requested_bytes {
+        capacity.take(requested_bytes - stored.bytes)?;
+        return Ok(Some(Effect::GrowVolume { volume: stored.handle, bytes: requested_bytes }));
+    }
+    Ok(Some(Effect::RecordExpansion {
+        claim: Patch::new(
+            &claim.target,
+            Change::FileSystemResizePending { bytes: stored.bytes, time: observed.now },
+        ),
+        volume: Patch::new(&volume.target, Change::Capacity { bytes: stored.bytes }),
+    }))
 }

@@ -1,11 +1,10 @@
 //! Takes and deletes the snapshots of `VolumeSnapshotContents`, which Kubernetes' snapshot controller creates.
 
-use serde_json::json;
-
 use super::capacity::Capacity;
 use super::objects::Content;
 use super::observation::VolumeObservation;
-use super::step::{Effect, Next, Patch, Step};
+use super::patch::{Change, Patch};
+use super::step::{Effect, Next, Step};
 
 /// The snapshot controller adds this finalizer, and leaves its removal to the driver.
 const FINALIZER: &str = "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection";
@@ -15,7 +14,7 @@ pub(super) fn decide(
     observed: &VolumeObservation,
     capacity: &mut Capacity,
 ) -> Option<Step> {
-    let next = if content.target.deleting && content.is_released {
+    let next = if content.target.is_deleting && content.is_released {
         Ok(delete(content, observed))
     } else {
         take(content, observed, capacity)
@@ -24,32 +23,35 @@ pub(super) fn decide(
 }
 
 fn delete(content: &Content, observed: &VolumeObservation) -> Option<Effect> {
-    let handle = content.handle();
-    let is_last = observed.objects.contents.iter().filter(|other| other.handle() == handle).count() == 1;
-    match observed.stored.get(&handle) {
-        Some(stored) if is_last && (!content.retains || stored.is_unfinished) => {
-            Some(Effect::DeleteVolume(handle))
+    if let Some(stored) = observed.stored.get(&content.handle) {
+        let is_last =
+            observed.objects.contents.iter().filter(|other| other.handle == content.handle).count() == 1;
+        let is_retained = content.retains && !stored.is_unfinished;
+        if is_last && !is_retained {
+            return Some(Effect::DeleteVolume(content.handle.clone()));
         }
-        _ => Effect::remove_finalizer(&content.target, FINALIZER),
     }
+    Effect::remove_finalizer(&content.target, FINALIZER)
 }
 
 fn take(content: &Content, observed: &VolumeObservation, capacity: &mut Capacity) -> Next {
-    let handle = content.handle();
-    // A snapshot that is lost must not be taken again, because it would have later data.
+    let snapshot = content.handle.clone();
     if content.is_ready {
-        return observed.find(Some(&handle)).map(|_| None);
+        // A snapshot that is lost is only reported. A new one would have later data.
+        observed.find(Some(&snapshot))?;
+        return Ok(None);
     }
-    if let Some(stored) = observed.finished(&handle) {
-        let status = json!({"status": {
-            "snapshotHandle": handle, "readyToUse": true, "restoreSize": stored.bytes, "error": null,
-            "creationTime": observed.now.as_second().saturating_mul(1_000_000_000),
-        }});
-        return Ok(Some(Effect::RecordVolumeSnapshot(Patch::new(&content.target, status))));
+    if let Some(stored) = observed.finished(&snapshot) {
+        let change = Change::SnapshotReady { snapshot, bytes: stored.bytes, time: observed.now };
+        return Ok(Some(Effect::RecordVolumeSnapshot(Patch::new(&content.target, change))));
     }
-    let (volume, stored) = observed.find(content.source.as_ref())?;
-    if !observed.stored.contains_key(&handle) {
-        capacity.add(stored.data_bytes)?;
+    let source = observed.find(content.source.as_ref())?;
+    if !observed.stored.contains_key(&snapshot) {
+        capacity.add(source.data_bytes)?;
     }
-    Ok(content.target.has_finalizer(FINALIZER).then_some(Effect::SnapshotVolume(volume, handle)))
+    // Without the finalizer, a deletion of the object would leak the snapshot.
+    if !content.target.has_finalizer(FINALIZER) {
+        return Ok(None);
+    }
+    Ok(Some(Effect::SnapshotVolume { volume: source.handle, snapshot }))
 }

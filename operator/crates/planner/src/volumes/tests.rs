@@ -1,7 +1,7 @@
 use rstest::rstest;
-use serde_json::{Value, json};
+use serde_json::{Value, from_value, json};
 
-use super::objects::FINALIZER;
+use super::driver::{DRIVER, FINALIZER};
 use super::*;
 
 const GI: u64 = 1 << 30;
@@ -29,7 +29,7 @@ fn cluster() -> VolumeObservation {
         capacity: Capacity::new("local".to_owned(), Some(10 * GI), 5 * GI),
         now: jiff::Timestamp::UNIX_EPOCH,
     };
-    observed.with(Resource::StorageClass, "seedbed", json!({"provisioner": DRIVER}), &json!({}))
+    observed.with(Kind::StorageClass, "seedbed", json!({"provisioner": DRIVER}), &json!({}))
 }
 
 fn merge(object: &mut Value, changes: &Value) {
@@ -40,10 +40,18 @@ fn merge(object: &mut Value, changes: &Value) {
 }
 
 impl VolumeObservation {
-    fn with(mut self, resource: Resource, name: &str, mut object: Value, changes: &Value) -> Self {
+    fn with(mut self, kind: Kind, name: &str, mut object: Value, changes: &Value) -> Self {
         merge(&mut object, &json!({"metadata": {"name": name, "uid": name, "finalizers": [FINALIZER]}}));
         merge(&mut object, changes);
-        self.objects.add(resource, &object);
+        match kind {
+            Kind::StorageClass => self.objects.add_class(from_value(object).unwrap()),
+            Kind::PersistentVolumeClaim => self.objects.add_claim(from_value(object).unwrap()),
+            Kind::PersistentVolume => self.objects.add_volume(from_value(object).unwrap()),
+            Kind::VolumeAttachment => self.objects.add_attachment(from_value(object).unwrap()),
+            Kind::VolumeSnapshot => self.objects.add_snapshot(&from_value(object).unwrap()),
+            Kind::VolumeSnapshotContent => self.objects.add_content(from_value(object).unwrap()),
+            Kind::Deployment => self.objects.add_deployment(&from_value(object).unwrap()),
+        }
         self
     }
 
@@ -52,7 +60,7 @@ impl VolumeObservation {
             "metadata": {"annotations": {"volume.kubernetes.io/storage-provisioner": DRIVER}},
             "spec": {"storageClassName": "seedbed", "resources": {"requests": {"storage": size}}},
         });
-        self.with(Resource::PersistentVolumeClaim, name, claim, changes)
+        self.with(Kind::PersistentVolumeClaim, name, claim, changes)
     }
 
     fn on_host(mut self) -> Self {
@@ -65,18 +73,22 @@ impl VolumeObservation {
             "csi": {"driver": DRIVER, "volumeHandle": handle()}, "capacity": {"storage": "1Gi"}, "claimRef": {"uid": "data"},
             "persistentVolumeReclaimPolicy": "Delete",
         }});
-        self.on_host().with(Resource::PersistentVolume, name, volume, changes)
+        self.on_host().with(Kind::PersistentVolume, name, volume, changes)
     }
 
     fn attachment(self, node: &str, changes: &Value) -> Self {
         let spec =
             json!({"spec": {"attacher": DRIVER, "nodeName": node, "source": {"persistentVolumeName": "pv"}}});
-        self.with(Resource::VolumeAttachment, node, spec, changes)
+        self.with(Kind::VolumeAttachment, node, spec, changes)
     }
 
     fn held_by_a(mut self) -> Self {
         self.machines[0].attached.insert(handle(), GI);
         self
+    }
+
+    fn effects(&self) -> Vec<Effect> {
+        decide(self).into_iter().map(|step| step.action.unwrap()).collect()
     }
 
     /// Returns the names of the effects, and the problems.
@@ -129,7 +141,7 @@ fn claim_that_is_deleted_early_leaks_nothing() {
     );
     let deleted = cluster().claim("data", "1Gi", &json!({"metadata": {"deletionTimestamp": DELETED}}));
     assert_eq!(deleted.next(), ["RemoveVolumeFinalizer"]);
-    assert_eq!(deleted.clone().on_host().next(), ["DeleteVolume"]);
+    assert_eq!(deleted.clone().on_host().effects(), [Effect::DeleteVolume(handle())]);
     assert_eq!(deleted.volume("pvc-data", &json!({})).next(), ["RemoveVolumeFinalizer"]);
 }
 
@@ -156,7 +168,7 @@ fn clone_cannot_be_smaller_than_its_source() {
 fn data_is_deleted_only_when_nothing_wants_it() {
     let released = |policy| json!({"metadata": {"deletionTimestamp": DELETED}, "status": {"phase": "Released"}, "spec": {"persistentVolumeReclaimPolicy": policy}});
     let discarded = cluster().volume("pv", &released("Delete"));
-    assert_eq!(discarded.next(), ["DeleteVolume"]);
+    assert_eq!(discarded.effects(), [Effect::DeleteVolume(handle())]);
     assert_eq!(discarded.clone().held_by_a().next(), ["DetachVolume"]);
     assert_eq!(discarded.volume("twin", &json!({})).next(), ["RemoveVolumeFinalizer"]);
     assert_eq!(cluster().volume("pv", &released("Retain")).next(), ["RemoveVolumeFinalizer"]);
@@ -222,7 +234,11 @@ fn volume_stays_in_the_zone_of_its_first_pod() {
         panic!("another step")
     };
     let on = |node| {
-        cluster().volume("pv", &json!({"spec": volume["spec"]})).attachment(node, &json!({})).next().remove(0)
+        cluster()
+            .volume("pv", &json!({"spec": volume.persistent_volume().spec}))
+            .attachment(node, &json!({}))
+            .next()
+            .remove(0)
     };
     assert_eq!(on("b"), "AttachVolume");
     assert!(on("a").ends_with("is in zone b, and node a is not"));
@@ -238,6 +254,6 @@ fn old_virtual_machine_says_how_to_replace_it() {
 #[test]
 fn lost_snapshot_is_not_taken_again() {
     let content = json!({"spec": {"driver": DRIVER, "source": {"volumeHandle": handle()}}, "status": {"readyToUse": true}});
-    let next = cluster().on_host().with(Resource::VolumeSnapshotContent, "old", content, &json!({})).next();
+    let next = cluster().on_host().with(Kind::VolumeSnapshotContent, "old", content, &json!({})).next();
     assert!(next[0].starts_with("this cluster has no snap-"), "{next:?}");
 }

@@ -1,6 +1,7 @@
 //! What users and Kubernetes' own controllers do with the storage objects of the cluster `demo`.
 
-use seedbed_planner::volumes::{DRIVER, Handle};
+use seedbed_planner::volumes::Handle;
+use seedbed_planner::volumes::driver::DRIVER;
 use seedbed_simulated_apiserver::{Preconditions, Subresource};
 use seedbed_simulation::Environment;
 use seedbed_simulation::harness::{child_api, create_cluster, create_in_child, list_in_child};
