@@ -123,10 +123,26 @@ fn all_parts_of_the_csi_driver_have_the_same_names() {
         (chart("seedbed-csi/templates/node"), IMAGE),
         (chart("seedbed-csi/templates/classes"), DRIVER),
         (chart("snapshot-controller/templates/class"), DRIVER),
-        ("csi/src/server.rs".to_owned(), DRIVER),
         (INSTALL_SCRIPT.to_owned(), DRIVER),
     ] {
         assert!(read(&file).contains(name), "{file} does not have {name}");
+    }
+}
+
+#[test]
+fn node_plugin_has_the_names_of_the_operator() {
+    use seedbed_planner::volumes::driver;
+    let source = read("csi/src/names.rs");
+    let constant = |name: &str| {
+        let line = source.lines().find(|line| line.starts_with(&format!("pub const {name}:"))).unwrap();
+        line.split('"').nth(1).unwrap()
+    };
+    assert_eq!(constant("DRIVER"), driver::DRIVER);
+    assert_eq!(constant("SERVER_KEY"), driver::SERVER_KEY);
+    assert_eq!(constant("SERVER_SUFFIX"), driver::SERVER_SUFFIX);
+    for script in ["freeze.sh", "containers/volume.sh"] {
+        let text = read(&format!("operator/crates/hypervisor/src/libvirt/{script}"));
+        assert!(text.contains(constant("DEVICE_PREFIX")), "{script} has another path for devices");
     }
 }
 

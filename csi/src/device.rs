@@ -7,37 +7,35 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use nix::fcntl::OFlag;
-use tonic::Status;
+
+use crate::error::Error;
+use crate::names::{DEVICE_PREFIX, SERVER_SUFFIX};
 
 /// After a restart of the node, the kubelet can ask before the operator has attached the volume again. It waits two minutes for a call.
-const PATIENCE: Duration = Duration::from_secs(20);
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Waits until the volume's device exists with at least this size, and returns its path.
-pub fn wait_for(volume: &str, bytes: u64) -> Result<String, Status> {
-    let (link, deadline) = (link(volume)?, Instant::now() + PATIENCE);
+pub fn wait_for(volume: &str, bytes: u64) -> Result<String, Error> {
+    let link = link(volume)?;
+    let deadline = Instant::now() + ATTACH_TIMEOUT;
     while !size(&link).is_ok_and(|found| found >= bytes.max(1)) {
         if Instant::now() > deadline {
-            return Err(Status::unavailable(format!(
-                "volume {volume} is not attached to this node with its full size yet: check the condition VolumesReady of the DevCluster"
-            )));
+            return Err(Error::NotAttached(volume.to_owned()));
         }
         sleep(Duration::from_millis(50));
     }
     Ok(fs::canonicalize(link)?.to_string_lossy().into_owned())
 }
 
-/// The NFS server of a shared volume has the volume's handle with a suffix, because Kubernetes tells volumes apart by their handles.
-fn link(volume: &str) -> Result<String, Status> {
-    let serial = volume.strip_suffix(".server").unwrap_or(volume);
+fn link(volume: &str) -> Result<String, Error> {
+    let serial = volume.strip_suffix(SERVER_SUFFIX).unwrap_or(volume);
     if !serial.strip_prefix("vol-").is_some_and(|id| id.chars().all(|c| c.is_ascii_hexdigit())) {
-        return Err(Status::not_found(format!(
-            "invalid volume handle {volume:?}: expected one such as vol-0123456789a"
-        )));
+        return Err(Error::InvalidHandle(volume.to_owned()));
     }
-    Ok(format!("/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_{serial}"))
+    Ok(format!("{DEVICE_PREFIX}{serial}"))
 }
 
-pub fn size(path: &str) -> Result<u64, Status> {
+pub fn size(path: &str) -> Result<u64, Error> {
     Ok(File::open(path)?.seek(SeekFrom::End(0))?)
 }
 

@@ -3,9 +3,8 @@
 use std::fs::File;
 use std::io::Read;
 
-use tonic::Status;
-
 use crate::device;
+use crate::error::Error;
 use crate::process::{run, run_accepting};
 
 /// The exit codes of e2fsck for a file system that is intact or was repaired.
@@ -18,13 +17,11 @@ pub enum FileSystem {
 }
 
 impl FileSystem {
-    pub fn named(name: &str) -> Result<Self, Status> {
+    pub fn named(name: &str) -> Result<Self, Error> {
         match name {
             "" | "ext4" => Ok(Self::Ext4),
             "xfs" => Ok(Self::Xfs),
-            _ => Err(Status::invalid_argument(format!(
-                "unsupported file system {name:?}: expected ext4 or xfs"
-            ))),
+            _ => Err(Error::UnsupportedFileSystem(name.to_owned())),
         }
     }
 
@@ -35,36 +32,53 @@ impl FileSystem {
         }
     }
 
-    /// Makes the device ready to be mounted. Formats it only if it is empty.
-    pub fn prepare(self, path: &str) -> Result<(), Status> {
-        match (signature(path)?, self) {
-            (None, Self::Ext4) => run("mkfs.ext4", &["-q", "-m0", "-E", "lazy_journal_init", path]).map(drop),
-            (None, Self::Xfs) => run("mkfs.xfs", &["-q", path]).map(drop),
-            (Some(found), _) if found != self.name() => Err(Status::failed_precondition(format!(
-                "the volume contains {found} instead of {}, so it was neither formatted nor mounted: use a StorageClass or a PersistentVolume with the matching fsType",
-                self.name()
-            ))),
-            (Some(_), Self::Ext4) if device::is_unused(path) => check_and_grow_ext4(path),
-            (Some(_), _) => Ok(()),
+    pub fn default_option(self) -> &'static str {
+        match self {
+            Self::Ext4 => "defaults",
+            // A clone has the UUID of its source.
+            Self::Xfs => "nouuid",
         }
     }
 
-    /// Grows a mounted file system to the size of its device.
-    pub fn grow(self, path: &str, mount_point: &str) -> Result<(), Status> {
+    /// Makes the device ready to be mounted. Formats it only if it is empty.
+    pub fn prepare(self, path: &str) -> Result<(), Error> {
+        let Some(found) = signature(path)? else { return self.format(path) };
+        if found != self.name() {
+            return Err(Error::OtherFileSystem { found, expected: self.name() });
+        }
+        if self == Self::Ext4 && device::is_unused(path) {
+            check_and_grow_ext4(path)?;
+        }
+        Ok(())
+    }
+
+    fn format(self, path: &str) -> Result<(), Error> {
         match self {
-            Self::Xfs => run("xfs_growfs", &["-d", mount_point]).map(drop),
-            Self::Ext4 => run("resize2fs", &[path]).map(drop).map_err(|error| {
-                if !error.message().contains("Permission denied") {
-                    return error;
-                }
-                Status::internal("this node cannot grow a mounted ext4, because its host does not have CAP_SYS_RESOURCE: stop all pods that use the volume and start them again, or use XFS")
-            }),
+            Self::Ext4 => run("mkfs.ext4", &["-q", "-m0", "-E", "lazy_journal_init", path])?,
+            Self::Xfs => run("mkfs.xfs", &["-q", path])?,
+        };
+        Ok(())
+    }
+
+    /// Grows a mounted file system to the size of its device.
+    pub fn grow(self, path: &str, mount_point: &str) -> Result<(), Error> {
+        if self == Self::Xfs {
+            run("xfs_growfs", &["-d", mount_point])?;
+            return Ok(());
+        }
+        match run("resize2fs", &[path]) {
+            Ok(_) => Ok(()),
+            // resize2fs has one exit code for all errors.
+            Err(Error::CommandFailed { stderr, .. }) if stderr.contains("Permission denied") => {
+                Err(Error::OnlineResizeDenied)
+            }
+            Err(error) => Err(error),
         }
     }
 }
 
 /// Returns the type of the file system or of the partition table; none if the device has neither.
-fn signature(path: &str) -> Result<Option<String>, Status> {
+fn signature(path: &str) -> Result<Option<String>, Error> {
     // blkid has the same exit code for a device that it cannot read as for an empty one.
     File::open(path)?.read_exact(&mut vec![0; 1 << 20])?;
     let found = run_accepting(
@@ -76,7 +90,7 @@ fn signature(path: &str) -> Result<Option<String>, Status> {
 }
 
 /// A volume from a snapshot can be larger than its source. Growing it before the mount needs fewer privileges than afterwards.
-fn check_and_grow_ext4(path: &str) -> Result<(), Status> {
+fn check_and_grow_ext4(path: &str) -> Result<(), Error> {
     run_accepting(CHECKED, "e2fsck", &["-p", path])?;
     if ext4_size(path)? < device::size(path)? {
         run_accepting(CHECKED, "e2fsck", &["-f", "-p", path])?;
@@ -85,12 +99,13 @@ fn check_and_grow_ext4(path: &str) -> Result<(), Status> {
     Ok(())
 }
 
-fn ext4_size(path: &str) -> Result<u64, Status> {
+fn ext4_size(path: &str) -> Result<u64, Error> {
     let header = run("dumpe2fs", &["-h", path])?;
     let field = |name| header.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok());
-    let size =
-        field("Block count:").zip(field("Block size:")).map(|(count, size)| count.saturating_mul(size));
-    size.ok_or_else(|| Status::internal(format!("dumpe2fs printed no size for {path}")))
+    match (field("Block count:"), field("Block size:")) {
+        (Some(count), Some(size)) => Ok(count.saturating_mul(size)),
+        _ => Err(Error::UnknownSize(path.to_owned())),
+    }
 }
 
 #[cfg(test)]
@@ -108,7 +123,7 @@ mod tests {
 
         file.as_file().set_len(320 << 20).unwrap();
         let refused = FileSystem::Xfs.prepare(path).unwrap_err();
-        assert!(refused.message().starts_with("the volume contains ext4 instead of xfs"), "{refused}");
+        assert!(refused.to_string().starts_with("the volume contains ext4 instead of xfs"), "{refused}");
         FileSystem::Ext4.prepare(path).unwrap();
         assert_eq!((uuid(), ext4_size(path).unwrap()), (first, 320 << 20));
     }

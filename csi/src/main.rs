@@ -2,18 +2,24 @@
 //! and has no credentials for the host or for Kubernetes.
 
 mod device;
+mod error;
 mod file_system;
+mod locks;
 mod messages;
+mod mounter;
 mod mounts;
+mod names;
 mod node;
 mod process;
 mod server;
 mod share;
+mod usage;
 
 use std::process::ExitCode;
 
 use tokio::signal::unix::{SignalKind, signal};
-use tonic::Status;
+
+use crate::error::Error;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
@@ -24,21 +30,17 @@ async fn main() -> ExitCode {
             until_terminated(server::serve(node, kubelet.as_ref())).await
         }
         [command, volume] if command == "share" => until_terminated(share::serve(volume.clone())).await,
-        _ => Err(Status::invalid_argument(
-            "usage: seedbed-csi node NODE KUBELET_DIRECTORY | share VOLUME; the add-on seedbed-csi runs this binary in a cluster",
-        )),
+        _ => Err(Error::Usage),
     };
-    result.map_or_else(
-        |error| {
-            tracing::error!("{}", error.message());
-            ExitCode::FAILURE
-        },
-        |()| ExitCode::SUCCESS,
-    )
+    if let Err(error) = result {
+        tracing::error!("{error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
 }
 
 /// Process 1 of a container ignores SIGTERM unless it handles it. Calls that have begun are finished before the process exits.
-async fn until_terminated(work: impl Future<Output = Result<(), Status>>) -> Result<(), Status> {
+async fn until_terminated(work: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
     let mut terminated = signal(SignalKind::terminate())?;
     tokio::select! {
         result = work => result,

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use prost::Message;
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Registration {
+pub struct PluginInfo {
     #[prost(string, tag = "1")]
-    pub kind: String,
+    pub type_: String,
     #[prost(string, tag = "2")]
     pub name: String,
     #[prost(string, repeated, tag = "4")]
@@ -20,35 +20,35 @@ pub struct Registration {
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RegistrationStatus {
     #[prost(bool, tag = "1")]
-    pub registered: bool,
+    pub plugin_registered: bool,
     #[prost(string, tag = "2")]
     pub error: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct PluginInfo {
+pub struct GetPluginInfoResponse {
     #[prost(string, tag = "1")]
     pub name: String,
     #[prost(string, tag = "2")]
-    pub version: String,
+    pub vendor_version: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct NodeInfo {
+pub struct NodeGetInfoResponse {
     #[prost(string, tag = "1")]
     pub node_id: String,
     #[prost(uint64, tag = "2")]
-    pub max_volumes: u64,
+    pub max_volumes_per_node: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Capabilities {
+pub struct NodeGetCapabilitiesResponse {
     #[prost(message, repeated, tag = "1")]
-    pub capabilities: Vec<Capability>,
+    pub capabilities: Vec<NodeServiceCapability>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Capability {
+pub struct NodeServiceCapability {
     #[prost(message, optional, tag = "1")]
     pub rpc: Option<Rpc>,
 }
@@ -56,7 +56,7 @@ pub struct Capability {
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Rpc {
     #[prost(int32, tag = "1")]
-    pub kind: i32,
+    pub type_: i32,
 }
 
 impl Rpc {
@@ -66,85 +66,101 @@ impl Rpc {
     pub const SINGLE_NODE_MULTI_WRITER: i32 = 5;
 }
 
-/// A `VolumeCapability`. One without `mount` is that of a raw block volume.
+/// A raw block volume has no `mount`.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Access {
+pub struct VolumeCapability {
     #[prost(message, optional, tag = "2")]
-    pub mount: Option<Mount>,
+    pub mount: Option<MountVolume>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Mount {
+pub struct MountVolume {
     #[prost(string, tag = "1")]
     pub fs_type: String,
     #[prost(string, repeated, tag = "2")]
-    pub flags: Vec<String>,
+    pub mount_flags: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Stage {
+pub struct NodeStageVolumeRequest {
     #[prost(string, tag = "1")]
-    pub volume: String,
+    pub volume_id: String,
     #[prost(btree_map = "string, string", tag = "2")]
-    pub attachment: BTreeMap<String, String>,
+    pub publish_context: BTreeMap<String, String>,
     #[prost(string, tag = "3")]
-    pub staging_path: String,
+    pub staging_target_path: String,
     #[prost(message, optional, tag = "4")]
-    pub access: Option<Access>,
+    pub volume_capability: Option<VolumeCapability>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Publish {
+pub struct NodeUnstageVolumeRequest {
+    #[prost(string, tag = "2")]
+    pub staging_target_path: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct NodePublishVolumeRequest {
     #[prost(string, tag = "1")]
-    pub volume: String,
+    pub volume_id: String,
     #[prost(btree_map = "string, string", tag = "2")]
-    pub attachment: BTreeMap<String, String>,
+    pub publish_context: BTreeMap<String, String>,
     #[prost(string, tag = "3")]
-    pub staging_path: String,
+    pub staging_target_path: String,
     #[prost(string, tag = "4")]
     pub target_path: String,
     #[prost(message, optional, tag = "5")]
-    pub access: Option<Access>,
+    pub volume_capability: Option<VolumeCapability>,
     #[prost(bool, tag = "6")]
-    pub read_only: bool,
-}
-
-/// The request to unstage a volume, to unpublish it, or for its statistics.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct VolumeAt {
-    #[prost(string, tag = "1")]
-    pub volume: String,
-    #[prost(string, tag = "2")]
-    pub path: String,
+    pub readonly: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Expand {
+pub struct NodeUnpublishVolumeRequest {
     #[prost(string, tag = "1")]
-    pub volume: String,
+    pub volume_id: String,
     #[prost(string, tag = "2")]
-    pub path: String,
+    pub target_path: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct NodeExpandVolumeRequest {
+    #[prost(string, tag = "1")]
+    pub volume_id: String,
+    #[prost(string, tag = "2")]
+    pub volume_path: String,
     #[prost(message, optional, tag = "3")]
-    pub size: Option<Size>,
+    pub capacity_range: Option<CapacityRange>,
     #[prost(string, tag = "4")]
-    pub staging_path: String,
+    pub staging_target_path: String,
 }
 
-/// A `CapacityRange`, or the response to an expansion.
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Size {
+pub struct CapacityRange {
     #[prost(uint64, tag = "1")]
-    pub bytes: u64,
+    pub required_bytes: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Stats {
+pub struct NodeExpandVolumeResponse {
+    #[prost(uint64, tag = "1")]
+    pub capacity_bytes: u64,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct NodeGetVolumeStatsRequest {
+    #[prost(string, tag = "2")]
+    pub volume_path: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct NodeGetVolumeStatsResponse {
     #[prost(message, repeated, tag = "1")]
-    pub usage: Vec<Usage>,
+    pub usage: Vec<VolumeUsage>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
-pub struct Usage {
+pub struct VolumeUsage {
     #[prost(uint64, tag = "1")]
     pub available: u64,
     #[prost(uint64, tag = "2")]
@@ -155,7 +171,7 @@ pub struct Usage {
     pub unit: i32,
 }
 
-impl Usage {
+impl VolumeUsage {
     pub const BYTES: i32 = 1;
     pub const INODES: i32 = 2;
 }

@@ -1,160 +1,182 @@
 //! The calls of CSI's node service. Each is idempotent, and keeps no state besides the mounts.
 
-use std::collections::BTreeSet;
+#[cfg(test)]
+mod tests;
+
 use std::fs::{self, File};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use nix::sys::statvfs::statvfs;
-use parking_lot::Mutex;
-use tonic::Status;
-
+use crate::error::Error;
 use crate::file_system::FileSystem;
-use crate::messages::{Access, Expand, Mount, Publish, Size, Stage, Stats, Usage, VolumeAt};
-use crate::{device, mounts};
+use crate::locks::PathLocks;
+use crate::messages::{
+    MountVolume, NodeExpandVolumeRequest, NodeExpandVolumeResponse, NodeGetVolumeStatsRequest,
+    NodeGetVolumeStatsResponse, NodePublishVolumeRequest, NodeStageVolumeRequest, NodeUnpublishVolumeRequest,
+    NodeUnstageVolumeRequest, VolumeCapability,
+};
+use crate::mounter::Mounter;
+use crate::mounts::Mount;
+use crate::names::SERVER_KEY;
+use crate::{device, usage};
 
-/// The key in the metadata of a `VolumeAttachment` with the address of the volume's NFS server.
-const SERVER: &str = "server";
 const NFS: &str = "nfs4";
 
-/// Runs `work` unless another call for the path is running. The kubelet repeats a call after its timeout, and after its own restart.
-fn exclusively<T>(path: &str, work: impl FnOnce() -> Result<T, Status>) -> Result<T, Status> {
-    static BUSY: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    if !BUSY.lock().insert(path.to_owned()) {
-        return Err(Status::aborted("an earlier operation on the volume is still running"));
-    }
-    let result = work();
-    BUSY.lock().remove(path);
-    result
+pub struct NodeService<M> {
+    mounter: M,
+    changes: PathLocks,
+    /// Without these locks, each call would leave a thread waiting for an NFS server that is down.
+    measurements: PathLocks,
 }
 
-fn mount_of(access: Option<&Access>) -> Result<Option<&Mount>, Status> {
-    Ok(access.ok_or_else(|| Status::invalid_argument("the request has no volume capability"))?.mount.as_ref())
-}
-
-pub fn stage(request: &Stage) -> Result<(), Status> {
-    let path = &request.staging_path;
-    let Some(mount) = mount_of(request.access.as_ref())? else { return Ok(()) };
-    if mounts::type_at(path)?.is_some() {
-        return Ok(());
+impl<M: Mounter> NodeService<M> {
+    pub fn new(mounter: M) -> Self {
+        Self { mounter, changes: PathLocks::default(), measurements: PathLocks::default() }
     }
-    exclusively(path, || {
-        let options = |first: &str| [&[first.to_owned()], mount.flags.as_slice()].concat();
-        if let Some(server) = request.attachment.get(SERVER) {
-            let server: Ipv4Addr = server
-                .parse()
-                .map_err(|_| Status::invalid_argument(format!("invalid address {server:?}")))?;
-            return mounts::mount(
-                NFS,
-                &options(&format!("vers=4.1,addr={server}")),
-                &format!("{server}:/"),
-                path,
-            );
-        }
-        let (kind, device) = (FileSystem::named(&mount.fs_type)?, device::wait_for(&request.volume, 0)?);
-        kind.prepare(&device)?;
-        if kind == FileSystem::Ext4 {
-            return mounts::mount(kind.name(), &options("defaults"), &device, path);
-        }
-        // A clone has the UUID of its source, and can be larger.
-        mounts::mount(kind.name(), &options("nouuid"), &device, path)?;
-        if mount.flags.iter().any(|flag| flag == "ro") {
+
+    /// Mounts the volume once for the whole node.
+    pub fn stage_volume(&self, request: &NodeStageVolumeRequest) -> Result<(), Error> {
+        let path = &request.staging_target_path;
+        let Some(mount) = mount_volume(request.volume_capability.as_ref())? else { return Ok(()) };
+        if self.mounter.type_at(path)?.is_some() {
             return Ok(());
         }
-        kind.grow(&device, path).or_else(|error| mounts::unmount(path).and(Err(error)))
-    })
-}
+        let _guard = self.changes.try_lock(path)?;
+        match request.publish_context.get(SERVER_KEY) {
+            Some(server) => self.mount_server(server, mount, path),
+            None => self.mount_device(request, mount),
+        }
+    }
 
-pub fn unstage(request: &VolumeAt) -> Result<(), Status> {
-    exclusively(&request.path, || mounts::unmount(&request.path))
-}
+    fn mount_server(&self, server: &str, mount: &MountVolume, target: &str) -> Result<(), Error> {
+        let address: Ipv4Addr = server.parse().map_err(|_| Error::InvalidAddress(server.to_owned()))?;
+        let mut options = vec!["vers=4.1".to_owned(), format!("addr={address}")];
+        options.extend_from_slice(&mount.mount_flags);
+        self.mounter.mount(&Mount { fs_type: NFS, options, source: &format!("{address}:/"), target })
+    }
 
-pub fn publish(request: &Publish) -> Result<(), Status> {
-    let Publish { volume, attachment, staging_path, target_path: target, access, read_only } =
-        request.clone();
-    exclusively(&target, || {
-        if mounts::type_at(&target)?.is_some() {
+    fn mount_device(&self, request: &NodeStageVolumeRequest, mount: &MountVolume) -> Result<(), Error> {
+        let target = &request.staging_target_path;
+        let file_system = FileSystem::named(&mount.fs_type)?;
+        let device = self.mounter.wait_for_device(&request.volume_id, 0)?;
+        let mut options = vec![file_system.default_option().to_owned()];
+        options.extend_from_slice(&mount.mount_flags);
+        self.mounter.prepare(file_system, &device)?;
+        self.mounter.mount(&Mount { fs_type: file_system.name(), options, source: &device, target })?;
+
+        // A clone can be larger than its source, and XFS grows only while it is mounted.
+        let is_read_only = mount.mount_flags.iter().any(|flag| flag == "ro");
+        if file_system != FileSystem::Xfs || is_read_only {
             return Ok(());
         }
-        let source = if mount_of(access.as_ref())?.is_some() {
+        if let Err(error) = self.mounter.grow(file_system, &device, target) {
+            // With the mount, the kubelet's next attempt would succeed without growing it.
+            self.mounter.unmount(target)?;
+            return Err(error);
+        }
+        Ok(())
+    }
+
+    pub fn unstage_volume(&self, request: &NodeUnstageVolumeRequest) -> Result<(), Error> {
+        let _guard = self.changes.try_lock(&request.staging_target_path)?;
+        self.mounter.unmount(&request.staging_target_path)
+    }
+
+    /// Gives the volume to one pod.
+    pub fn publish_volume(&self, request: &NodePublishVolumeRequest) -> Result<(), Error> {
+        let target = &request.target_path;
+        let _guard = self.changes.try_lock(target)?;
+        if self.mounter.type_at(target)?.is_some() {
+            return Ok(());
+        }
+        let source = if mount_volume(request.volume_capability.as_ref())?.is_some() {
             // Without the staging mount, the pod would write to the node's own disk.
-            stage(&Stage { volume, attachment, staging_path: staging_path.clone(), access })?;
-            fs::create_dir_all(&target)?;
-            staging_path
+            self.stage_volume(&stage_request(request))?;
+            fs::create_dir_all(target)?;
+            request.staging_target_path.clone()
         } else {
-            let device = device::wait_for(&volume, 0)?;
-            File::create(&target)?;
+            let device = self.mounter.wait_for_device(&request.volume_id, 0)?;
+            File::create(target)?;
             device
         };
-        mounts::mount("none", &[if read_only { "bind,ro" } else { "bind" }.to_owned()], &source, &target)
-    })
-}
-
-pub fn unpublish(request: &VolumeAt) -> Result<(), Status> {
-    let path = &request.path;
-    exclusively(path, || {
-        // A drained node can be powered off as soon as its pods are gone, which is before the kubelet unstages their volumes.
-        if mounts::type_at(path)?.is_some_and(|kind| kind != NFS)
-            && let Err(error) = flush(path)
-        {
-            tracing::warn!(volume = request.volume, %error, "failed to flush the volume");
+        let mut options = vec!["bind".to_owned()];
+        if request.readonly {
+            options.push("ro".to_owned());
         }
-        mounts::unmount(path)?;
-        match if Path::new(path).is_dir() { fs::remove_dir(path) } else { fs::remove_file(path) } {
+        self.mounter.mount(&Mount { fs_type: "none", options, source: &source, target })
+    }
+
+    pub fn unpublish_volume(&self, request: &NodeUnpublishVolumeRequest) -> Result<(), Error> {
+        let path = &request.target_path;
+        let _guard = self.changes.try_lock(path)?;
+        // A drained node can be powered off as soon as its pods are gone, which is before the kubelet unstages their volumes.
+        let is_local = self.mounter.type_at(path)?.is_some_and(|fs_type| fs_type != NFS);
+        if is_local && let Err(error) = flush(path) {
+            tracing::warn!(volume = request.volume_id, %error, "failed to flush the volume");
+        }
+        self.mounter.unmount(path)?;
+        let removed = if Path::new(path).is_dir() { fs::remove_dir(path) } else { fs::remove_file(path) };
+        match removed {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
             _ => Ok(()),
         }
-    })
+    }
+
+    pub fn expand_volume(
+        &self,
+        request: &NodeExpandVolumeRequest,
+    ) -> Result<NodeExpandVolumeResponse, Error> {
+        let required_bytes = request.capacity_range.as_ref().map_or(0, |range| range.required_bytes);
+        // The pod's own mount can be read-only.
+        let path = if request.staging_target_path.is_empty() {
+            &request.volume_path
+        } else {
+            &request.staging_target_path
+        };
+        let _guard = self.changes.try_lock(path)?;
+        let fs_type = self.mounter.type_at(path)?;
+        // The server grows the file system.
+        if fs_type.as_deref() == Some(NFS) {
+            return Ok(NodeExpandVolumeResponse { capacity_bytes: required_bytes });
+        }
+        let device = self.mounter.wait_for_device(&request.volume_id, required_bytes)?;
+        if fs::metadata(&request.volume_path)?.is_dir() {
+            let fs_type = fs_type.ok_or_else(|| Error::NotMounted(path.clone()))?;
+            self.mounter.grow(FileSystem::named(&fs_type)?, &device, path)?;
+        }
+        Ok(NodeExpandVolumeResponse { capacity_bytes: device::size(&device)? })
+    }
+
+    pub fn get_volume_stats(
+        &self,
+        request: &NodeGetVolumeStatsRequest,
+    ) -> Result<NodeGetVolumeStatsResponse, Error> {
+        let path = &request.volume_path;
+        let _guard = self.measurements.try_lock(path)?;
+        if self.mounter.type_at(path)?.is_none() {
+            return Err(Error::NotMounted(path.clone()));
+        }
+        Ok(NodeGetVolumeStatsResponse { usage: usage::of(path)? })
+    }
 }
 
-fn flush(path: &str) -> std::io::Result<()> {
+/// Returns none for a raw block volume.
+fn mount_volume(capability: Option<&VolumeCapability>) -> Result<Option<&MountVolume>, Error> {
+    let capability = capability.ok_or(Error::MissingCapability)?;
+    Ok(capability.mount.as_ref())
+}
+
+fn stage_request(request: &NodePublishVolumeRequest) -> NodeStageVolumeRequest {
+    NodeStageVolumeRequest {
+        volume_id: request.volume_id.clone(),
+        publish_context: request.publish_context.clone(),
+        staging_target_path: request.staging_target_path.clone(),
+        volume_capability: request.volume_capability.clone(),
+    }
+}
+
+fn flush(path: &str) -> io::Result<()> {
     let file = File::open(path)?;
     if file.metadata()?.is_dir() { Ok(nix::unistd::syncfs(&file)?) } else { file.sync_all() }
-}
-
-pub fn expand(request: &Expand) -> Result<Size, Status> {
-    let bytes = request.size.as_ref().map_or(0, |size| size.bytes);
-    // The pod's own mount can be read-only.
-    let path = if request.staging_path.is_empty() { &request.path } else { &request.staging_path };
-    exclusively(path, || {
-        let kind = mounts::type_at(path)?;
-        // The server grows the file system.
-        if kind.as_deref() == Some(NFS) {
-            return Ok(Size { bytes });
-        }
-        let device = device::wait_for(&request.volume, bytes)?;
-        if fs::metadata(&request.path)?.is_dir() {
-            let kind = kind.ok_or_else(|| Status::not_found(format!("nothing is mounted at {path}")))?;
-            FileSystem::named(&kind)?.grow(&device, path)?;
-        }
-        Ok(Size { bytes: device::size(&device)? })
-    })
-}
-
-pub fn stats(request: &VolumeAt) -> Result<Stats, Status> {
-    let path = request.path.as_str();
-    // Otherwise, each call would leave a thread waiting for an NFS server that is down.
-    exclusively(&format!("statistics of {path}"), || {
-        mounts::type_at(path)?.ok_or_else(|| Status::not_found(format!("nothing is mounted at {path}")))?;
-        if !fs::metadata(path)?.is_dir() {
-            return Ok(Stats {
-                usage: vec![Usage { total: device::size(path)?, unit: Usage::BYTES, ..Usage::default() }],
-            });
-        }
-        let found = statvfs(path).map_err(std::io::Error::from)?;
-        let usage = |unit, [total, free, available]: [u64; 3]| Usage {
-            available,
-            total,
-            used: total.saturating_sub(free),
-            unit,
-        };
-        let blocks = [found.blocks(), found.blocks_free(), found.blocks_available()];
-        Ok(Stats {
-            usage: vec![
-                usage(Usage::BYTES, blocks.map(|count| count.saturating_mul(found.fragment_size()))),
-                usage(Usage::INODES, [found.files(), found.files_free(), found.files_available()]),
-            ],
-        })
-    })
 }

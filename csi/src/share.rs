@@ -4,8 +4,7 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
-use tonic::Status;
-
+use crate::error::Error;
 use crate::file_system::FileSystem;
 use crate::{device, mounts};
 
@@ -14,10 +13,10 @@ const EXPORT: &str = "/export";
 const CONFIGURATION: &str = "/tmp/ganesha.conf";
 
 /// Runs the server until it exits, and grows the file system when the operator has expanded the device.
-pub async fn serve(volume: String) -> Result<(), Status> {
-    let kind = mounts::type_at(EXPORT)?
-        .ok_or_else(|| Status::not_found(format!("nothing is mounted at {EXPORT}")))?;
-    let (kind, device) = (FileSystem::named(&kind)?, device::wait_for(&volume, 0)?);
+pub async fn serve(volume: String) -> Result<(), Error> {
+    let fs_type = mounts::type_at(EXPORT)?.ok_or_else(|| Error::NotMounted(EXPORT.to_owned()))?;
+    let file_system = FileSystem::named(&fs_type)?;
+    let device = device::wait_for(&volume, 0)?;
     // Clients take servers with the same owner for one server, and a pod that replaces this one must be the same server.
     fs::write(CONFIGURATION, include_str!("ganesha.conf").replace("VOLUME", &volume))?;
     let mut server = Command::new("ganesha.nfsd")
@@ -26,13 +25,13 @@ pub async fn serve(volume: String) -> Result<(), Status> {
     let mut grown_to = 0;
     loop {
         if let Some(status) = server.try_wait()? {
-            return Err(Status::internal(format!("the NFS server has exited ({status})")));
+            return Err(Error::ServerExited(status));
         }
         let size = device::size(&device)?;
         if size > grown_to {
-            match kind.grow(&device, EXPORT) {
+            match file_system.grow(&device, EXPORT) {
                 Ok(()) => grown_to = size,
-                Err(error) => tracing::warn!(error = error.message(), "failed to grow the file system"),
+                Err(error) => tracing::warn!(%error, "failed to grow the file system"),
             }
         }
         tokio::time::sleep(Duration::from_secs(2)).await;
