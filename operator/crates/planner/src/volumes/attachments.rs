@@ -86,7 +86,7 @@ impl<'a> Plan<'a> {
             return Err(format!("PersistentVolume \"{}\" not found", attachment.volume_name));
         };
         let stored = observed.find(volume.handle.as_ref())?;
-        if !observed.needs_server(volume) {
+        if !uses_server(attachment, volume, observed) {
             return self.attach_device(attachment, volume, stored);
         }
         match observed.objects.server_addresses.get(&stored.handle) {
@@ -156,11 +156,19 @@ impl<'a> Plan<'a> {
     }
 }
 
+/// Returns true if the node mounts the volume over NFS. It keeps what it has mounted when the access modes change.
+fn uses_server(attachment: &Attachment, volume: &Volume, observed: &VolumeObservation) -> bool {
+    if attachment.recorded_device.is_some() {
+        return false;
+    }
+    attachment.recorded_server.is_some() || observed.needs_server(volume)
+}
+
 /// Returns the volume that the node needs as a device. The status remembers it, in case a user forces the deletion of the
 /// `PersistentVolume` under a running pod.
 fn device_of<'a>(attachment: &'a Attachment, observed: &'a VolumeObservation) -> Option<&'a Handle> {
     match observed.objects.volumes.get(&attachment.volume_name) {
-        Some(volume) if observed.needs_server(volume) => None,
+        Some(volume) if uses_server(attachment, volume, observed) => None,
         Some(volume) => volume.handle.as_ref(),
         None => attachment.recorded_device.as_ref(),
     }

@@ -91,7 +91,7 @@ impl VolumeObservation {
         self.machines.iter().filter(move |machine| machine.attached.contains_key(handle))
     }
 
-    /// Returns true if nodes reach the volume over NFS.
+    /// Returns true if new attachments reach the volume over NFS.
     pub(super) fn needs_server(&self, volume: &Volume) -> bool {
         volume.is_shared && !self.shares_kernel
     }

@@ -3,7 +3,7 @@
 use super::capacity::Capacity;
 use super::driver::FINALIZER;
 use super::handle::Handle;
-use super::objects::{Claim, Objects, Phase, Volume};
+use super::objects::{Claim, Objects, Phase, Target, Volume};
 use super::observation::VolumeObservation;
 use super::patch::{Change, Patch};
 use super::share::ShareServer;
@@ -45,7 +45,7 @@ fn reclaim(volume: &Volume, observed: &VolumeObservation) -> Option<Effect> {
         return Effect::remove_finalizer(target, FINALIZER);
     };
     if let Some(server) = objects.server_deployments.get(handle) {
-        return if server.is_deleting { None } else { Some(Effect::DeleteShareServer(server.clone())) };
+        return delete_server(server);
     }
     if !volume.is_discarded() || !observed.stored.contains_key(handle) {
         return Effect::remove_finalizer(target, FINALIZER);
@@ -72,13 +72,17 @@ fn is_in_use(handle: &Handle, observed: &VolumeObservation) -> bool {
         || requested.any(|volume| volume.handle.as_ref() == Some(handle))
 }
 
-/// Reports a volume that is missing, and gives a shared one its NFS server if it needs one.
+/// Reports a volume that is missing, and runs its NFS server exactly as long as it needs one.
 fn serve(volume: &Volume, observed: &VolumeObservation) -> Next {
     let handle = observed.find(volume.handle.as_ref())?.handle;
     let objects = &observed.objects;
-    let has_server =
-        objects.server_addresses.contains_key(&handle) && objects.server_deployments.contains_key(&handle);
-    if has_server || !observed.needs_server(volume) {
+    let deployment = objects.server_deployments.get(&handle);
+    if !objects.volumes_of(&handle).iter().any(|volume| is_served(volume, observed)) {
+        // The server would keep the device from the node of the next pod.
+        return Ok(deployment.and_then(delete_server));
+    }
+    let has_server = deployment.is_some() && objects.server_addresses.contains_key(&handle);
+    if has_server || !is_served(volume, observed) {
         return Ok(None);
     }
     let server = ShareServer {
@@ -88,6 +92,19 @@ fn serve(volume: &Volume, observed: &VolumeObservation) -> Next {
         fs_type: volume.fs_type.clone(),
     };
     Ok(Some(Effect::CreateShareServer(server)))
+}
+
+/// Returns true if a node mounts the volume over NFS, or if the next one will.
+fn is_served(volume: &Volume, observed: &VolumeObservation) -> bool {
+    let mut attachments = observed.objects.attachments.iter();
+    observed.needs_server(volume)
+        || attachments.any(|attachment| {
+            attachment.recorded_server.is_some() && attachment.volume_name == volume.target.name
+        })
+}
+
+fn delete_server(deployment: &Target) -> Option<Effect> {
+    if deployment.is_deleting { None } else { Some(Effect::DeleteShareServer(deployment.clone())) }
 }
 
 /// Grows the device. The kubelet then grows the file system, and writes the new size to the claim.

@@ -1,7 +1,7 @@
 use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
-use super::driver::{DRIVER, FINALIZER};
+use super::driver::{DRIVER, FINALIZER, SERVER_LABEL};
 use super::*;
 
 const GI: u64 = 1 << 30;
@@ -80,6 +80,11 @@ impl VolumeObservation {
         let spec =
             json!({"spec": {"attacher": DRIVER, "nodeName": node, "source": {"persistentVolumeName": "pv"}}});
         self.with(Kind::VolumeAttachment, node, spec, changes)
+    }
+
+    /// Adds the claim of the volume `pv`.
+    fn bound(self) -> Self {
+        self.claim("data", "1Gi", &json!({"metadata": {"finalizers": []}, "spec": {"volumeName": "pv"}}))
     }
 
     fn held_by_a(mut self) -> Self {
@@ -188,18 +193,58 @@ fn forged_handle_is_not_attached(#[case] forged: String) {
     assert!(next.len() == 1 && next[0].ends_with("lists the handles of this cluster"), "{next:?}");
 }
 
+fn with_mode(mode: &str, has_shared_class: bool) -> VolumeObservation {
+    let attributes = json!({"shared": has_shared_class.to_string()});
+    cluster().volume("pv", &json!({"spec": {"accessModes": [mode], "csi": {"volumeAttributes": attributes}}}))
+}
+
+#[rstest]
+fn volume_for_one_node_gets_one_machine(
+    #[values("ReadWriteOnce", "ReadWriteOncePod")] mode: &str,
+    #[values(true, false)] has_shared_class: bool,
+    #[values(true, false)] shares_kernel: bool,
+) {
+    let mut observed =
+        with_mode(mode, has_shared_class).attachment("a", &json!({})).attachment("b", &json!({}));
+    observed.shares_kernel = shares_kernel;
+    assert_eq!(
+        observed.effects(),
+        [Effect::AttachVolume { volume: handle(), machine: "a".into(), sharing: Sharing::Exclusive }]
+    );
+    assert!(observed.held_by_a().next()[1].ends_with("is still attached to node a"));
+}
+
+#[rstest]
+fn volume_for_many_nodes_is_shared(
+    #[values("ReadWriteMany", "ReadOnlyMany")] mode: &str,
+    #[values(true, false)] has_shared_class: bool,
+) {
+    let mut observed =
+        with_mode(mode, has_shared_class).attachment("a", &json!({})).attachment("b", &json!({}));
+    assert_eq!(observed.next(), ["AttachVolume"; 2]);
+    observed.shares_kernel = false;
+    assert_eq!(observed.bound().next(), ["CreateShareServer"]);
+}
+
+/// Seedbed 0.3.0 gave every volume of a shared class a server.
 #[test]
-fn only_a_shared_volume_gets_two_machines() {
-    let both = |shared| {
-        cluster()
-            .volume("pv", &json!({"spec": {"csi": {"volumeAttributes": {"shared": shared}}}}))
-            .attachment("a", &json!({}))
-            .attachment("b", &json!({}))
-    };
-    assert_eq!(both("true").next(), ["AttachVolume"; 2]);
-    assert_eq!(both("false").next(), ["AttachVolume"]);
-    assert!(both("false").held_by_a().next()[1].ends_with("is still attached to node a"));
-    assert!(VolumeObservation { shares_kernel: false, ..both("true") }.next().is_empty());
+fn needless_server_stays_until_no_node_mounts_it() {
+    let labels = json!({"metadata": {"labels": {SERVER_LABEL: handle()}}});
+    let mut observed =
+        with_mode("ReadWriteOnce", true).bound().with(Kind::Deployment, "server", json!({}), &labels);
+    observed.objects.server_addresses.insert(handle(), "10.96.0.7".into());
+    observed.shares_kernel = false;
+    assert_eq!(observed.next(), ["DeleteShareServer"]);
+    let mounted = json!({"status": {"attached": true, "attachmentMetadata": {"server": "10.96.0.7"}}});
+    assert_eq!(observed.attachment("a", &mounted).effects(), []);
+}
+
+#[test]
+fn node_keeps_its_device_when_the_volume_becomes_shared() {
+    let mounted = json!({"status": {"attached": true, "attachmentMetadata": {"device": handle()}}});
+    let mut observed = with_mode("ReadWriteMany", false).held_by_a().attachment("a", &mounted);
+    observed.shares_kernel = false;
+    assert_eq!(observed.effects(), []);
 }
 
 #[test]

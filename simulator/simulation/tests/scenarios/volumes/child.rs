@@ -23,9 +23,10 @@ pub fn name(object: &Value) -> &str {
 
 /// Returns a claim of the class `plain` or `shared`.
 pub fn claim(name: &str, class: &str) -> Value {
+    let mode = if class == "shared" { "ReadWriteMany" } else { "ReadWriteOnce" };
     json!({
         "metadata": {"name": name, "annotations": {"volume.kubernetes.io/storage-provisioner": DRIVER}},
-        "spec": {"storageClassName": class, "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+        "spec": {"storageClassName": class, "accessModes": [mode], "resources": {"requests": {"storage": "1Gi"}}},
     })
 }
 

@@ -88,7 +88,7 @@ impl Objects {
 
     /// Returns false if Services and Deployments do not matter.
     pub fn may_have_servers(&self) -> bool {
-        self.volumes.values().any(|volume| volume.is_shared)
+        self.volumes.values().any(|volume| volume.is_shared || volume.is_of_server)
     }
 
     /// Returns the `PersistentVolumes` with this handle, without that of an NFS server. A user can create several.

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::{PersistentVolume, VolumeNodeAffinity};
 
 use super::target::{Kind, Target};
-use crate::volumes::driver::{DRIVER, SERVER_SUFFIX, SHARED};
+use crate::volumes::driver::{DRIVER, SERVER_SUFFIX};
 use crate::volumes::handle::Handle;
 use crate::volumes::size;
 use crate::zones;
@@ -24,6 +24,7 @@ pub struct Volume {
     pub handle: Option<Handle>,
     /// Whether an NFS server gets the device of a shared volume through it.
     pub is_of_server: bool,
+    /// Whether its access modes allow several nodes. Kubernetes looks only at those, and not at the class.
     pub is_shared: bool,
     pub is_block: bool,
     pub retains: bool,
@@ -48,16 +49,14 @@ impl Volume {
             Some("Released") => Phase::Released,
             _ => Phase::Other,
         };
+        let allows_many_nodes = spec.access_modes.iter().flatten().any(|mode| mode.ends_with("Many"));
+        let is_block = spec.volume_mode.as_deref() == Some("Block");
         Some(Self {
             target,
             handle: handle.filter(|handle| !handle.is_snapshot()),
             is_of_server: served_handle.is_some(),
-            is_shared: csi
-                .volume_attributes
-                .unwrap_or_default()
-                .get(SHARED)
-                .is_some_and(|value| value == "true"),
-            is_block: spec.volume_mode.as_deref() == Some("Block"),
+            is_shared: allows_many_nodes && !is_block,
+            is_block,
             retains: spec.persistent_volume_reclaim_policy.as_deref() != Some("Delete"),
             phase,
             bytes: size::from_resources(spec.capacity.as_ref()),
