@@ -16,6 +16,12 @@ pub fn is_ready(node: &Node) -> bool {
     ready_condition(node).is_some_and(|c| c.status == "True")
 }
 
+/// Returns true if a user has declared that the node is down.
+pub fn is_out_of_service(node: &Node) -> bool {
+    let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+    taints.any(|taint| taint.key == "node.kubernetes.io/out-of-service")
+}
+
 /// Returns when the kubelet last reported the node. Nodes from the cache do not have this time.
 pub fn last_heartbeat(node: &Node) -> Option<Timestamp> {
     ready_condition(node)?.last_heartbeat_time.as_ref().map(|time| time.0)

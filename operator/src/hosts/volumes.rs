@@ -123,6 +123,12 @@ impl ClusterVolumes {
         self.hypervisor.detach_volume(&domain, &owner, &self.attached(handle, sharing)).await
     }
 
+    /// Takes all volumes from a machine without its help.
+    pub async fn cut_power(&self, machine: &DevMachine) -> Result<(), HypervisorError> {
+        let (domain, owner) = self.domain_of(machine);
+        self.hypervisor.destroy_domain(&domain, &owner).await
+    }
+
     /// Copies a volume while its file system, and no other, is frozen on the `machines` that have it.
     pub async fn snapshot(
         &self,

@@ -43,9 +43,15 @@ pub async fn execute(effect: Effect, scope: &Scope, ctx: &ControllerContext) -> 
         Effect::AttachVolume { volume, machine, sharing } => {
             volumes.attach(&volume, find_machine(machines, &machine)?, sharing).await?;
         }
-        Effect::DetachVolume { volume, machine, sharing } => {
+        Effect::DetachVolume { volume, machine, sharing, may_cut_power } => {
             let machine = find_machine(machines, &machine)?;
-            volumes.detach(&volume, machine, sharing).await?;
+            if let Err(error) = volumes.detach(&volume, machine, sharing).await {
+                if !may_cut_power || error.host_unreachable() {
+                    return Err(error.into());
+                }
+                tracing::warn!(%error, %volume, "the machine did not release the volume; powering it off");
+                volumes.cut_power(machine).await?;
+            }
             report_power_cut(&volume, machine, scope, ctx).await?;
         }
     }

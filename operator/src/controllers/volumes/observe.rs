@@ -6,11 +6,11 @@ use kube::ResourceExt;
 use seedbed_crds::{DevCluster, DevMachine, HypervisorHost, MachineRole, RestoreStage};
 use seedbed_hypervisor::PowerState;
 use seedbed_planner::volumes::{Handle, Machine, VolumeObservation};
-use seedbed_planner::{hibernation, zones};
+use seedbed_planner::{Observed, hibernation, zones};
 use tokio::sync::OwnedMutexGuard;
 
 use crate::capabilities;
-use crate::child::{ChildCluster, StorageClient};
+use crate::child::{ChildCluster, StorageClient, nodes};
 use crate::error::ReconcileError;
 use crate::hosts::volumes::ClusterVolumes;
 use crate::kube_ext::metadata;
@@ -73,22 +73,8 @@ pub async fn load(cached: &DevCluster, ctx: &ControllerContext) -> Result<Option
 pub async fn observe(scope: &Scope, ctx: &ControllerContext) -> Result<VolumeObservation, ReconcileError> {
     let objects = scope.storage.objects().await?;
     let mut machines = Vec::new();
-    for found in &scope.machines {
-        let domain = scope.volumes.domain(found).await?;
-        let attached = domain.iter().flat_map(|domain| &domain.attached_volumes);
-        // A user can also set the label with `nodeLabels`.
-        let labeled = || {
-            scope.child.cached_node(found.node_name()).known()?.as_ref()?.labels().get(zones::LABEL).cloned()
-        };
-        machines.push(Machine {
-            name: found.name_any(),
-            node: found.node_name().to_owned(),
-            zone: found.spec.zone.clone().or_else(labeled),
-            is_worker: found.spec.role == MachineRole::Worker,
-            is_running: domain.as_ref().is_some_and(|domain| domain.power == PowerState::Running),
-            lacks_controller: domain.as_ref().is_some_and(|domain| domain.lacks_volume_controller),
-            attached: attached.filter_map(|(name, bytes)| Some((Handle::of_volume(name)?, *bytes))).collect(),
-        });
+    for machine in &scope.machines {
+        machines.push(observe_machine(machine, scope).await?);
     }
     let info = ctx.hosts.hypervisor(&scope.host).host().await?;
     Ok(VolumeObservation {
@@ -98,5 +84,28 @@ pub async fn observe(scope: &Scope, ctx: &ControllerContext) -> Result<VolumeObs
         shares_kernel: capabilities::of(&scope.host.spec).shares_kernel,
         capacity: volume_capacity::of(&scope.cluster, &scope.host, &info, ctx),
         now: ctx.clock.now(),
+    })
+}
+
+async fn observe_machine(machine: &DevMachine, scope: &Scope) -> Result<Machine, ReconcileError> {
+    let domain = scope.volumes.domain(machine).await?;
+    let attached = domain.iter().flat_map(|domain| &domain.attached_volumes);
+    let node = scope.child.cached_node(machine.node_name());
+    // A user can also set the label with `nodeLabels`.
+    let zone_label = node.known().and_then(|node| node.as_ref()?.labels().get(zones::LABEL));
+    let is_node_down = match &node {
+        Observed::Known(Some(node)) => !nodes::is_ready(node) || nodes::is_out_of_service(node),
+        Observed::Known(None) => true,
+        Observed::Unknown(_) => false,
+    };
+    Ok(Machine {
+        name: machine.name_any(),
+        node: machine.node_name().to_owned(),
+        zone: machine.spec.zone.as_ref().or(zone_label).cloned(),
+        is_worker: machine.spec.role == MachineRole::Worker,
+        is_running: domain.as_ref().is_some_and(|domain| domain.power == PowerState::Running),
+        is_node_down,
+        lacks_controller: domain.as_ref().is_some_and(|domain| domain.lacks_volume_controller),
+        attached: attached.filter_map(|(name, bytes)| Some((Handle::of_volume(name)?, *bytes))).collect(),
     })
 }

@@ -11,6 +11,7 @@ use crate::terminal::{CommandLine, Terminal};
 const BUSYBOX: &str = "registry.seedbed.invalid/seedbed/seedbed-csi:v1";
 /// `PostgreSQL` and fio.
 pub const TOOLS: &str = "localhost/storage-tests:v1";
+pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute";
 
 #[derive(Clone, Copy)]
 pub struct Cluster<'a> {

@@ -2,6 +2,7 @@
 
 pub mod benchmark;
 mod cluster;
+pub mod failures;
 pub mod limits;
 pub mod postgres;
 

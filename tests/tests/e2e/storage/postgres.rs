@@ -2,13 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::cluster::{Cluster, TOOLS, claim, load_tools};
+use super::cluster::{Cluster, OUT_OF_SERVICE, TOOLS, claim, load_tools};
 use crate::harness::Computer;
 use crate::terminal::{CommandLine, Terminal, ensure};
 use crate::versions;
 
 const PROGRAMS: &str = "cd /usr/lib/postgresql/*/bin";
-const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute";
 
 #[derive(Clone, Copy)]
 struct Database<'a> {

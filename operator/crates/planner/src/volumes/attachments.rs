@@ -67,7 +67,14 @@ impl<'a> Plan<'a> {
         // An exclusive detach waits until the device is gone, which cannot happen while another machine has it.
         let has_other_holders = self.observed.holders(handle).count() > 1;
         let sharing = if has_other_holders { Sharing::Shared } else { self.sharing(handle) };
-        let effect = Effect::DetachVolume { volume: handle.clone(), machine: machine.name.clone(), sharing };
+        // A container machine has to close the device itself. One whose node works is only slow, and gets another attempt.
+        let may_cut_power = self.observed.shares_kernel && machine.is_node_down;
+        let effect = Effect::DetachVolume {
+            volume: handle.clone(),
+            machine: machine.name.clone(),
+            sharing,
+            may_cut_power,
+        };
         let subject = attachments.first().map(|attachment| &attachment.target);
         Step::new(subject, "FailedDetachVolume", Ok(Some(effect)))
     }

@@ -48,12 +48,15 @@ pub(super) struct StoredVolume {
 }
 
 #[derive(Debug, Clone, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct Machine {
     pub name: String,
     pub node: String,
     pub zone: Option<String>,
     pub is_worker: bool,
     pub is_running: bool,
+    /// Whether its node is deleted, not Ready or out of service. Kubernetes detaches volumes from such a node without its kubelet.
+    pub is_node_down: bool,
     pub lacks_controller: bool,
     /// The volumes that it may have, with the size that it sees.
     pub attached: BTreeMap<Handle, u64>,

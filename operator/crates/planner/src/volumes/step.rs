@@ -31,7 +31,8 @@ crate::effect::effects! {
         GrowVolume { volume: Handle, bytes: u64 } => "expanding a volume",
         DeleteVolume(Handle) => "deleting a volume or a volume snapshot",
         AttachVolume { volume: Handle, machine: String, sharing: Sharing } => "attaching a volume",
-        DetachVolume { volume: Handle, machine: String, sharing: Sharing } => "detaching a volume",
+        /// With `may_cut_power`, a machine that does not confirm the detach is powered off.
+        DetachVolume { volume: Handle, machine: String, sharing: Sharing, may_cut_power: bool } => "detaching a volume",
         CreatePersistentVolume(Box<NewVolume>) => "creating a PersistentVolume",
         DeletePersistentVolume(Target) => "deleting a PersistentVolume",
         CreateShareServer(ShareServer) => "creating the NFS server of a volume",

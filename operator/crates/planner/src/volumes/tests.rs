@@ -247,6 +247,26 @@ fn node_keeps_its_device_when_the_volume_becomes_shared() {
     assert_eq!(observed.effects(), []);
 }
 
+#[rstest]
+#[case::hanging_container(true, true, true)]
+#[case::slow_container(true, false, false)]
+#[case::virtual_machine(false, true, false)]
+fn power_is_cut_only_if_nothing_else_frees_the_volume(
+    #[case] shares_kernel: bool,
+    #[case] is_node_down: bool,
+    #[case] may_cut_power: bool,
+) {
+    let deleted = json!({"metadata": {"deletionTimestamp": DELETED}});
+    let mut observed = with_mode("ReadWriteOnce", true).held_by_a().attachment("a", &deleted);
+    observed.shares_kernel = shares_kernel;
+    observed.machines[0].is_node_down = is_node_down;
+    let sharing = Sharing::Exclusive;
+    assert_eq!(
+        observed.effects(),
+        [Effect::DetachVolume { volume: handle(), machine: "a".into(), sharing, may_cut_power }]
+    );
+}
+
 #[test]
 fn dead_node_keeps_its_volume_and_gets_it_back() {
     let mut observed = cluster()
