@@ -1,7 +1,7 @@
 //! Stops everything that an instance runs, and keeps its data.
 
 use crate::{
-    components::{libvirt_cleanup, pool_image, shutdown},
+    components::{libvirt::pool_dir, libvirt_cleanup, pool_image, shutdown},
     error::{Error, Result},
     instance::{Instance, LibvirtMode, Settings, namespace::Namespaces, unit::OPERATOR_UNIT},
     network::inbound,
@@ -67,8 +67,11 @@ impl Instance {
     /// namespace existed.
     pub(crate) fn remove_namespaces(&self, settings: &Settings) -> Result<bool> {
         inbound::disconnect(settings)?;
+        containers::thaw_disks(&pool_dir(self));
         let existed = Namespaces::new(self).remove()?;
         containers::kill_all(&self.dir())?;
+        // A machine may have frozen a disk until it was killed.
+        containers::thaw_disks(&pool_dir(self));
         pool_image::unmount(self)?;
         Ok(existed)
     }

@@ -7,6 +7,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
+    process::Command,
     thread,
     time::{Duration, Instant},
 };
@@ -15,11 +16,23 @@ use nix::sys::signal::Signal;
 
 use crate::{
     error::{Error, Result},
-    system::process::ProcessId,
+    system::{command, process::ProcessId},
 };
 
 /// How long to wait until killed processes have ended.
 const KILL_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The operator runs the same script when it cuts the power of one machine.
+const THAW: &str = include_str!("../../../operator/crates/hypervisor/src/libvirt/containers/thaw.sh");
+
+/// Thaws the file systems that machines have frozen in the disks of a storage pool. A frozen one would keep its loop device and the
+/// processes that write to it until the host reboots.
+pub(crate) fn thaw_disks(pool: &Path) {
+    // The pool may be missing or broken, which must not keep the instance from stopping.
+    let Ok(entries) = fs::read_dir(pool) else { return };
+    let files = entries.flatten().map(|entry| entry.path());
+    let _ = command::succeeds(Command::new("/bin/sh").args(["-c", THAW, "sh", "0"]).args(files));
+}
 
 /// Kills the container machines whose disks are below `dir`.
 pub(crate) fn kill_all(dir: &Path) -> Result<()> {

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::cluster::{Cluster, OUT_OF_SERVICE, claim, pod};
 use crate::harness::Computer;
+use crate::terminal::{Terminal, ensure};
 
 const CONTROL_PLANE: &str = "dev-cp-0";
 const FIRST_WORKER: &str = "dev-workers-0";
@@ -47,4 +48,45 @@ pub fn node_is_fenced(computer: &mut Computer) {
             dev.shell(&name, &format!("uniq /{claim}/log")).prints(&format!("old-{claim}\n{name}")),
         );
     }
+}
+
+/// Freezes the volume and the root disk, as a snapshot does, and returns the sequence numbers of their loop devices. Unlike the names of
+/// devices, the kernel never reuses those.
+fn freeze(t: &Terminal, node: &str) -> String {
+    let script = r#"for mount in $(findmnt -rno TARGET | grep 'csi.seedbed.dev.*globalmount') /; do
+        cat "/sys/dev/block/$(mountpoint -d "$mount")/diskseq"
+        fsfreeze --freeze "$mount"
+    done"#;
+    let devices = t.in_machine(node, "sh -ec").arg(script).text();
+    t.check("two file systems are frozen", ensure(devices.lines().count() == 2, &devices));
+    devices
+}
+
+fn wait_until_released(t: &Terminal, devices: &str) {
+    t.wait_for(60, "the loop devices of the frozen file systems are gone", || {
+        let existing = t.shell("cat /sys/block/loop*/diskseq").output()?;
+        ensure(!existing.lines().any(|number| devices.lines().any(|frozen| frozen == number)), devices)
+    });
+}
+
+pub fn frozen_node_loses_power(computer: &mut Computer) {
+    let t = &computer.terminal;
+    let dev = Cluster::create(t, "--workers 1");
+    dev.start(&[claim("data", None, "32Mi"), writer("writer", FIRST_WORKER, "data")]);
+    dev.shell("writer", "echo before >/data/file").run();
+
+    let devices = freeze(t, FIRST_WORKER);
+    t.seedbed("node kill --timeout 3").arg(FIRST_WORKER).run();
+    wait_until_released(t, &devices);
+    t.wait_for(300, "the volume is back and takes writes", || {
+        dev.shell("writer", "touch /data/after; cat /data/file").prints("before")
+    });
+
+    let devices = freeze(t, FIRST_WORKER);
+    t.seedbed("stop --force").run();
+    wait_until_released(t, &devices);
+    t.seedbed("start").run();
+    t.wait_for(300, "the volume is back after a forced stop", || {
+        dev.shell("writer", "rm -f /data/after; cat /data/file").prints("before")
+    });
 }

@@ -52,6 +52,7 @@ const VIRTUAL_MACHINES: MachineType = MachineType {
     copy_method: |_| CopyMethod::Overlay,
     begin_disk_copies: Session::begin_backup,
     finish_disk_copies: Session::finish_backup,
+    before_volume_deletion: |_, _| {},
     volume_deleted: |session, _| session.delete_released_copies(),
 };
 
@@ -89,6 +90,7 @@ const CONTAINERS: MachineType = MachineType {
     copy_method: |session| if session.has_reflinks() { CopyMethod::Reflink } else { CopyMethod::Full },
     begin_disk_copies: |session, pool, machine, domain| session.copy_volumes(pool, machine, Some(domain)),
     finish_disk_copies: |_, _| Ok(()),
+    before_volume_deletion: Session::thaw_volume,
     volume_deleted: Session::unshare_image,
 };
 

@@ -52,6 +52,7 @@ pub(super) struct MachineType {
     /// Fixes the content of the copies of a machine that is not off, while its guest is frozen.
     pub begin_disk_copies: fn(&Session, &StoragePool, &DiskCopies, &Domain) -> Outcome,
     pub finish_disk_copies: fn(&Session, &Domain) -> Outcome,
+    pub before_volume_deletion: fn(&Session, &str),
     pub volume_deleted: fn(&Session, &str) -> Outcome,
 }
 

@@ -124,6 +124,7 @@ impl Session {
         let is_disk_copy = name.ends_with(DISK_COPY_SUFFIX);
         // The copy would appear after its deletion.
         let _lock = is_disk_copy.then(|| self.lock_volume(name)).transpose()?;
+        (self.machine_type.before_volume_deletion)(self, name);
         self.remove_volume(&pool, &completion_marker(name))?;
         let released = format!("{name}{RELEASED_SUFFIX}");
         if !is_disk_copy || (self.machine_type.copy_method)(self) != CopyMethod::Overlay {

@@ -10,6 +10,7 @@ mod hotplug;
 mod local_terminal;
 mod power;
 mod snapshots;
+mod thaw;
 mod volumes;
 
 pub(super) use power::request_shutdown;

@@ -7,6 +7,7 @@ use virt::domain::Domain;
 use virt::error::Error;
 use virt::sys;
 
+use super::thaw::RELEASE_TIMEOUT;
 use crate::libvirt::errors::{ErrorKind, classify};
 use crate::libvirt::session::Session;
 use crate::{HypervisorError, PowerState};
@@ -32,6 +33,8 @@ impl Session {
     pub fn start_container(&self, name: &str, domain: &Domain) -> Result<(), HypervisorError> {
         self.check_container_root(name, domain)?;
         self.update_init(domain)?;
+        // libvirt would give a disk that is still frozen a second loop device.
+        self.thaw(&self.disk_files(domain)?, RELEASE_TIMEOUT);
         for wait in START_WAITS.map(Duration::from_secs) {
             // libvirt can assign the same loop device to two containers that start at the same time, and one
             // of them fails.
@@ -68,24 +71,40 @@ impl Session {
         Ok(true)
     }
 
-    /// Kills process 1, which ends all other processes, and lets libvirt clean up.
+    pub fn cut_power(&self, domain: &Domain) -> Result<(), HypervisorError> {
+        self.kill_container(domain, &self.disk_files(domain)?)
+    }
+
+    /// Thaws the `disk_files`, kills process 1, which ends all other processes, and lets libvirt clean up.
     ///
     /// `destroy` alone would fail or leave processes behind: with `AppArmor`, libvirtd may only signal
     /// unconfined processes, which the containers of pods are not. It also fails while processes are still
     /// exiting.
-    pub fn cut_power(&self, domain: &Domain) -> Result<(), HypervisorError> {
+    pub(super) fn kill_container(
+        &self,
+        domain: &Domain,
+        disk_files: &[String],
+    ) -> Result<(), HypervisorError> {
         self.close_console(domain);
         let deadline = Instant::now() + POWER_OFF_TIMEOUT;
+        // A thaw mounts the disks for a moment. While the machine ends, that could delay their last writes until it counts as off.
+        self.thaw(disk_files, Duration::ZERO);
         // Fails if process 1 has already ended.
         if let Err(error) = signal_init(domain, sys::VIR_DOMAIN_PROCESS_SIGNAL_KILL) {
             tracing::debug!(%error, "failed to kill process 1 of the container machine");
         }
         // `destroy` kills the parent of process 1. That would leave a zombie, which the next start could mistake
         // for the new process 1.
-        self.wait_while_running(domain, INIT_EXIT_TIMEOUT, || !has_init(domain))?;
+        if !self.wait_while_running(domain, INIT_EXIT_TIMEOUT, || !has_init(domain))? {
+            // The guest may have frozen a disk just before the signal.
+            let _no_start = self.container_start.lock();
+            self.thaw(disk_files, Duration::ZERO);
+        }
         loop {
             let destroyed = domain.destroy();
             if self.power(domain)? == PowerState::Off {
+                // Such a freeze does not hold the machine up if nothing writes to the disk.
+                self.thaw(disk_files, RELEASE_TIMEOUT);
                 return Ok(());
             }
             if Instant::now() >= deadline {

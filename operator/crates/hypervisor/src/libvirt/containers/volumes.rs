@@ -23,6 +23,7 @@ impl Session {
     ) -> Result<(), HypervisorError> {
         // Two devices for one file would have two caches.
         let _lock = self.lock_volume(&attached.volume)?;
+        self.thaw_volume(&attached.volume);
         let hold = |shared| {
             self.printed_in_guest(
                 name,
@@ -79,7 +80,7 @@ impl Session {
         drop(alone);
         let helper = helper.map_err(|error| self.map_error(&error))?;
         let result = work();
-        match self.cut_power(&helper) {
+        match self.kill_container(&helper, &[]) {
             // A transient domain disappears when it is off.
             Ok(()) | Err(HypervisorError::NotFound { .. }) => result,
             Err(error) => Err(error),
