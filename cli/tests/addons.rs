@@ -140,6 +140,7 @@ fn node_plugin_has_the_names_of_the_operator() {
     assert_eq!(constant("DRIVER"), driver::DRIVER);
     assert_eq!(constant("SERVER_KEY"), driver::SERVER_KEY);
     assert_eq!(constant("SERVER_SUFFIX"), driver::SERVER_SUFFIX);
+    assert_eq!(constant("SHARED"), driver::SHARED);
     for script in ["freeze.sh", "containers/volume.sh"] {
         let text = read(&format!("operator/crates/hypervisor/src/libvirt/{script}"));
         assert!(text.contains(constant("DEVICE_PREFIX")), "{script} has another path for devices");

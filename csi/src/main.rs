@@ -9,6 +9,7 @@ mod messages;
 mod mounter;
 mod mounts;
 mod names;
+mod nfs_options;
 mod node;
 mod process;
 mod server;

@@ -91,6 +91,8 @@ pub struct NodeStageVolumeRequest {
     pub staging_target_path: String,
     #[prost(message, optional, tag = "4")]
     pub volume_capability: Option<VolumeCapability>,
+    #[prost(btree_map = "string, string", tag = "6")]
+    pub volume_context: BTreeMap<String, String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -113,6 +115,8 @@ pub struct NodePublishVolumeRequest {
     pub volume_capability: Option<VolumeCapability>,
     #[prost(bool, tag = "6")]
     pub readonly: bool,
+    #[prost(btree_map = "string, string", tag = "8")]
+    pub volume_context: BTreeMap<String, String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]

@@ -8,3 +8,5 @@ pub const SERVER_KEY: &str = "server";
 pub const SERVER_SUFFIX: &str = ".server";
 /// With the handle of a volume, this is the link to its device.
 pub const DEVICE_PREFIX: &str = "/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_";
+/// The key in the volume context that is `true` for the volumes of a shared class.
+pub const SHARED: &str = "shared";

@@ -18,8 +18,8 @@ use crate::messages::{
 };
 use crate::mounter::Mounter;
 use crate::mounts::Mount;
-use crate::names::SERVER_KEY;
-use crate::{device, usage};
+use crate::names::{SERVER_KEY, SERVER_SUFFIX, SHARED};
+use crate::{device, nfs_options, usage};
 
 const NFS: &str = "nfs4";
 
@@ -61,7 +61,11 @@ impl<M: Mounter> NodeService<M> {
         let file_system = FileSystem::named(&mount.fs_type)?;
         let device = self.mounter.wait_for_device(&request.volume_id, 0)?;
         let mut options = vec![file_system.default_option().to_owned()];
-        options.extend_from_slice(&mount.mount_flags);
+        if is_of_shared_class(request) {
+            options.extend(nfs_options::remove_from(&mount.mount_flags));
+        } else {
+            options.extend_from_slice(&mount.mount_flags);
+        }
         self.mounter.prepare(file_system, &device)?;
         self.mounter.mount(&Mount { fs_type: file_system.name(), options, source: &device, target })?;
 
@@ -167,12 +171,18 @@ fn mount_volume(capability: Option<&VolumeCapability>) -> Result<Option<&MountVo
     Ok(capability.mount.as_ref())
 }
 
+fn is_of_shared_class(request: &NodeStageVolumeRequest) -> bool {
+    request.volume_id.ends_with(SERVER_SUFFIX)
+        || request.volume_context.get(SHARED).is_some_and(|value| value == "true")
+}
+
 fn stage_request(request: &NodePublishVolumeRequest) -> NodeStageVolumeRequest {
     NodeStageVolumeRequest {
         volume_id: request.volume_id.clone(),
         publish_context: request.publish_context.clone(),
         staging_target_path: request.staging_target_path.clone(),
         volume_capability: request.volume_capability.clone(),
+        volume_context: request.volume_context.clone(),
     }
 }
 

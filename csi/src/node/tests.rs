@@ -149,3 +149,11 @@ fn address_of_a_server_cannot_add_mount_options() {
     node.publish().unwrap();
     assert_eq!(node.mounts()[0], "10.96.0.7:/ nfs4 vers=4.1,addr=10.96.0.7,hard");
 }
+
+#[test]
+fn device_of_a_shared_class_is_mounted_without_the_options_of_nfs() {
+    let mut node = Fixture::new("", &["nfsvers=4.1", "hard,noatime", "noresvport", "typo"]);
+    node.request.volume_context.insert(SHARED.to_owned(), "true".to_owned());
+    node.publish().unwrap();
+    assert_eq!(node.mounts()[0], "device ext4 defaults,noatime,typo");
+}
