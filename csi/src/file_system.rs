@@ -1,6 +1,6 @@
 //! Creates, checks and grows the file system on a device.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::Read;
 
 use crate::device;
@@ -9,11 +9,21 @@ use crate::process::{run, run_accepting};
 
 /// The exit codes of e2fsck for a file system that is intact or was repaired.
 const CHECKED: &[i32] = &[0, 1, 2];
+/// Describes an empty root directory with the mode 777 to `mkfs.xfs`, which ignores the first two lines.
+const XFS_PROTOTYPE: &str = "none\n0 0\nd--777 0 0\n$\n";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileSystem {
     Ext4,
     Xfs,
+}
+
+/// Who may write to the root directory of a new file system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Writers {
+    /// As on the disks of a cloud. Other users need an `fsGroup`.
+    Root,
+    Everybody,
 }
 
 impl FileSystem {
@@ -41,8 +51,8 @@ impl FileSystem {
     }
 
     /// Makes the device ready to be mounted. Formats it only if it is empty.
-    pub fn prepare(self, path: &str) -> Result<(), Error> {
-        let Some(found) = signature(path)? else { return self.format(path) };
+    pub fn prepare(self, path: &str, writers: Writers) -> Result<(), Error> {
+        let Some(found) = signature(path)? else { return self.format(path, writers) };
         if found != self.name() {
             return Err(Error::OtherFileSystem { found, expected: self.name() });
         }
@@ -52,10 +62,20 @@ impl FileSystem {
         Ok(())
     }
 
-    fn format(self, path: &str) -> Result<(), Error> {
-        match self {
-            Self::Ext4 => run("mkfs.ext4", &["-q", "-m0", "-E", "lazy_journal_init", path])?,
-            Self::Xfs => run("mkfs.xfs", &["-q", path])?,
+    /// `mkfs` itself sets the mode. A later `chmod` could be lost in a crash, and a repeated one would undo the user's.
+    fn format(self, path: &str, writers: Writers) -> Result<(), Error> {
+        match (self, writers) {
+            (Self::Ext4, Writers::Root) => run("mkfs.ext4", &["-q", "-m0", "-E", "lazy_journal_init", path])?,
+            (Self::Ext4, Writers::Everybody) => {
+                run("mkfs.ext4", &["-q", "-m0", "-E", "lazy_journal_init,root_perms=0777", path])?
+            }
+            (Self::Xfs, Writers::Root) => run("mkfs.xfs", &["-q", path])?,
+            (Self::Xfs, Writers::Everybody) => {
+                // Each device has its own file, because several can be formatted at the same time.
+                let prototype = format!("/tmp/prototype{}", path.replace('/', "-"));
+                fs::write(&prototype, XFS_PROTOTYPE)?;
+                run("mkfs.xfs", &["-q", "-p", &prototype, path])?
+            }
         };
         Ok(())
     }
@@ -118,13 +138,13 @@ mod tests {
         let path = file.path().to_str().unwrap();
         let uuid = || run("blkid", &["--probe", "--match-tag=UUID", "--output=value", path]).unwrap();
         file.as_file().set_len(16 << 20).unwrap();
-        FileSystem::Ext4.prepare(path).unwrap();
+        FileSystem::Ext4.prepare(path, Writers::Root).unwrap();
         let first = uuid();
 
         file.as_file().set_len(320 << 20).unwrap();
-        let refused = FileSystem::Xfs.prepare(path).unwrap_err();
+        let refused = FileSystem::Xfs.prepare(path, Writers::Root).unwrap_err();
         assert!(refused.to_string().starts_with("the volume contains ext4 instead of xfs"), "{refused}");
-        FileSystem::Ext4.prepare(path).unwrap();
+        FileSystem::Ext4.prepare(path, Writers::Root).unwrap();
         assert_eq!((uuid(), ext4_size(path).unwrap()), (first, 320 << 20));
     }
 

@@ -1,7 +1,7 @@
 //! What the node service does to devices and mounts. Tests replace it, because it needs root.
 
 use crate::error::Error;
-use crate::file_system::FileSystem;
+use crate::file_system::{FileSystem, Writers};
 use crate::mounts::Mount;
 use crate::{device, mounts};
 
@@ -10,7 +10,7 @@ pub trait Mounter {
     fn wait_for_device(&self, volume_id: &str, bytes: u64) -> Result<String, Error>;
 
     /// Makes the device ready to be mounted. Formats it only if it is empty.
-    fn prepare(&self, file_system: FileSystem, device: &str) -> Result<(), Error>;
+    fn prepare(&self, file_system: FileSystem, device: &str, writers: Writers) -> Result<(), Error>;
 
     /// Grows a mounted file system to the size of its device.
     fn grow(&self, file_system: FileSystem, device: &str, mount_point: &str) -> Result<(), Error>;
@@ -31,8 +31,8 @@ impl Mounter for LinuxMounter {
         device::wait_for(volume_id, bytes)
     }
 
-    fn prepare(&self, file_system: FileSystem, device: &str) -> Result<(), Error> {
-        file_system.prepare(device)
+    fn prepare(&self, file_system: FileSystem, device: &str, writers: Writers) -> Result<(), Error> {
+        file_system.prepare(device, writers)
     }
 
     fn grow(&self, file_system: FileSystem, device: &str, mount_point: &str) -> Result<(), Error> {

@@ -9,7 +9,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use crate::error::Error;
-use crate::file_system::FileSystem;
+use crate::file_system::{FileSystem, Writers};
 use crate::locks::PathLocks;
 use crate::messages::{
     MountVolume, NodeExpandVolumeRequest, NodeExpandVolumeResponse, NodeGetVolumeStatsRequest,
@@ -66,7 +66,8 @@ impl<M: Mounter> NodeService<M> {
         } else {
             options.extend_from_slice(&mount.mount_flags);
         }
-        self.mounter.prepare(file_system, &device)?;
+        let writers = if is_of_shared_class(request) { Writers::Everybody } else { Writers::Root };
+        self.mounter.prepare(file_system, &device, writers)?;
         self.mounter.mount(&Mount { fs_type: file_system.name(), options, source: &device, target })?;
 
         // A clone can be larger than its source, and XFS grows only while it is mounted.

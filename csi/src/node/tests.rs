@@ -26,7 +26,7 @@ impl Mounter for FakeMounter {
         Ok("device".to_owned())
     }
 
-    fn prepare(&self, _: FileSystem, _: &str) -> Result<(), Error> {
+    fn prepare(&self, _: FileSystem, _: &str, _: Writers) -> Result<(), Error> {
         Ok(())
     }
 

@@ -5,6 +5,7 @@ mod cluster;
 pub mod failures;
 pub mod limits;
 pub mod postgres;
+pub mod shared;
 
 use seedbed_tests::TestContext;
 use serde_json::json;
