@@ -8,6 +8,7 @@ pub mod demand;
 pub mod disks;
 pub mod failure;
 pub mod file_contents;
+pub mod final_snapshots;
 pub mod finalizer;
 pub mod issuer_trust;
 pub mod local_volumes;

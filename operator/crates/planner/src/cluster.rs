@@ -141,6 +141,7 @@ crate::effect::effects! {
         DeleteUpgrades(Vec<String>) => "deleting obsolete upgrades",
         /// Delete all `DevMachine` objects.
         DeleteMachines => "deleting the machines",
+        CreateFinalSnapshotOfVolumes => "requesting the final snapshot",
         /// Delete these volumes of the add-on `seedbed-csi`.
         DeleteVolumes(Vec<String>) => "deleting the volumes",
         DeleteNetwork => "deleting the network",

@@ -26,7 +26,7 @@ use crate::cluster_state::{allocations, lock, secrets};
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
 use crate::reconcile::delete::{delete, delete_if_unchanged};
-use crate::reconcile::{ControllerContext, file_contents, finalizer};
+use crate::reconcile::{ControllerContext, file_contents, final_snapshots, finalizer};
 use crate::resources::cluster::{as_applied, host_ref};
 use crate::resources::{machine, worker_version};
 
@@ -94,6 +94,9 @@ pub async fn execute(
                 delete(&ctx.client, machine).await?;
             }
             Ok(())
+        }
+        Effect::CreateFinalSnapshotOfVolumes => {
+            final_snapshots::create(cluster, &[metadata::uid(cluster)], ctx).await
         }
         Effect::DeleteVolumes(volumes) => {
             let Some((_, hypervisor)) = &scope.host else { return Ok(()) };

@@ -6,6 +6,7 @@ mod dns_records;
 mod etcd_recovery;
 mod execute;
 mod expiry;
+mod final_snapshot;
 mod health_check;
 mod hibernation;
 mod issuers;

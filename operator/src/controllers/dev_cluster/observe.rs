@@ -13,8 +13,8 @@ use seedbed_planner::{Observed, local_volumes, machine_template, names};
 use super::addons::ObservedAddons;
 use super::scope::ClusterScope;
 use super::{
-    addons, etcd_recovery, health_check, lost_allocations, network, orphaned_nodes, settings, upgrades,
-    validation,
+    addons, etcd_recovery, final_snapshot, health_check, lost_allocations, network, orphaned_nodes, settings,
+    upgrades, validation,
 };
 use crate::cache::live;
 use crate::cluster_state::access::api_server_address;
@@ -207,7 +207,7 @@ pub async fn observe_deletion(
         Some((_, hypervisor)) => Observed::from(hypervisor.network(&scope.network()).await)
             .map(|found| found.is_some_and(|network| network.belongs_to(&uid))),
     };
-    let volumes = match &scope.host {
+    let volumes: Observed<Vec<String>> = match &scope.host {
         // The network reports the missing host.
         None => Observed::Known(Vec::new()),
         Some(_) if retain || !scope.machines.is_empty() => Observed::NOT_READ,
@@ -218,6 +218,8 @@ pub async fn observe_deletion(
             Observed::from(files).map(|files| files.into_iter().map(|file| file.name).collect())
         }
     };
+    let has_volumes = volumes.known().is_some_and(|volumes| !volumes.is_empty());
+    let final_snapshot = if has_volumes { final_snapshot::observe(scope, ctx).await? } else { None };
     let mut secrets = secrets::owned_secrets(&ctx.client, &scope.cluster).await?;
     if retain {
         // The others stay.
@@ -245,6 +247,7 @@ pub async fn observe_deletion(
             .collect(),
         upgrades: upgrades.len(),
         volumes,
+        final_snapshot,
         network,
         undeleted_secrets: secrets.iter().chain(&allocations).filter(|m| is_undeleted(m)).count(),
         secrets: secrets.len() + usize::from(allocations.is_some()),

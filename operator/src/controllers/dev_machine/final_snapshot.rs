@@ -4,22 +4,17 @@
 //! the same name, so they get one.
 
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::Namespace;
-use kube::api::{ListParams, PostParams};
-use kube::{Api, ResourceExt};
-use seedbed_crds::{
-    ClusterSnapshot, ClusterSnapshotSpec, DeletionPolicy, DevCluster, DevMachine, LocalReference, NodePool,
-};
+use kube::ResourceExt;
+use kube::api::ListParams;
+use seedbed_crds::{DeletionPolicy, DevCluster, DevMachine, NodePool};
 use seedbed_planner::machine::FinalSnapshot;
-use seedbed_planner::names;
 use seedbed_planner::snapshot::restore::OwnSnapshot;
 
 use super::scope::MachineScope;
 use crate::cache::live;
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
-use crate::kube_ext::response::status_code;
-use crate::reconcile::{ControllerContext, disks};
+use crate::reconcile::{ControllerContext, disks, final_snapshots};
 use crate::resources::cluster::is_initialized;
 use crate::resources::{machine, snapshot};
 
@@ -71,7 +66,7 @@ pub async fn observe(
         }
         _ if !with_cluster && !has_lost_pool(own, &pools(cluster, ctx).await?) => return Ok(None),
         // No object can be created there, and none would stay.
-        _ if is_namespace_deleted(cluster, ctx).await? => return Ok(None),
+        _ if final_snapshots::is_namespace_deleted(cluster, ctx).await? => return Ok(None),
         _ if !with_cluster && was_just_deleted(own, now) => FinalSnapshot::Early,
         _ => FinalSnapshot::Missing,
     };
@@ -79,7 +74,6 @@ pub async fn observe(
     Ok((!disks.is_ok_and(|disks| disks.is_empty())).then_some(state))
 }
 
-/// Creates the snapshot. It has no owner, and none of the cluster's labels and annotations, by which Argo CD would prune it.
 pub async fn create(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), ReconcileError> {
     let cluster = &scope.cluster;
     let uids = if cluster.metadata.deletion_timestamp.is_some() {
@@ -87,24 +81,7 @@ pub async fn create(scope: &MachineScope, ctx: &ControllerContext) -> Result<(),
     } else {
         waiting_workers(cluster, ctx).await?
     };
-    let Some(first) = uids.first() else { return Ok(()) };
-    let name = names::final_snapshot(&cluster.name_any(), first);
-    let spec = ClusterSnapshotSpec {
-        cluster_ref: Some(LocalReference { name: cluster.name_any() }),
-        import_host_ref: None,
-        expire_after: Some(cluster.spec.final_snapshot_lifetime()),
-    };
-    let mut snapshot = ClusterSnapshot::new(&name, spec);
-    snapshot.metadata.labels = Some(metadata::cluster_labels(cluster));
-    snapshot.annotations_mut().insert(names::FINAL_FOR_ANNOTATION.to_owned(), uids.join(","));
-    snapshot.finalizers_mut().push(names::FINALIZER.to_owned());
-    let api = Api::namespaced(ctx.client.clone(), &metadata::namespace(cluster));
-    match api.create(&PostParams::default(), &snapshot).await {
-        Err(error) if status_code(&error) != Some(409) => {
-            Err(ReconcileError::api(format!("ClusterSnapshot {name}: create"), error))
-        }
-        _ => Ok(()),
-    }
+    final_snapshots::create(cluster, &uids, ctx).await
 }
 
 /// Returns the UIDs of the workers of all deleted pools that have no final snapshot, in the order of their names.
@@ -135,11 +112,4 @@ fn has_lost_pool(machine: &DevMachine, pools: &[NodePool]) -> bool {
 fn was_just_deleted(machine: &DevMachine, now: Timestamp) -> bool {
     let deleted = machine.metadata.deletion_timestamp.as_ref();
     deleted.is_some_and(|at| now.duration_since(at.0).abs() < DELETIONS_ARRIVE_WITHIN)
-}
-
-async fn is_namespace_deleted(cluster: &DevCluster, ctx: &ControllerContext) -> Result<bool, ReconcileError> {
-    let name = metadata::namespace(cluster);
-    let found = Api::<Namespace>::all(ctx.client.clone()).get_metadata_opt(&name).await;
-    let found = found.map_err(|error| ReconcileError::api(format!("Namespace {name}: get"), error))?;
-    Ok(found.is_some_and(|found| found.metadata.deletion_timestamp.is_some()))
 }

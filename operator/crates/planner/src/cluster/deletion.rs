@@ -5,6 +5,7 @@ use seedbed_crds::conditions::Reason;
 use super::{Decision, Effect};
 use crate::Observed;
 use crate::decision::{RequeueHint, unknown, wait};
+use crate::machine::FinalSnapshot;
 
 /// The observed state of a cluster that is being deleted.
 #[derive(Debug, Clone)]
@@ -21,6 +22,8 @@ pub struct ClusterDeletion {
     pub upgrades: usize,
     /// The volumes of the add-on `seedbed-csi` on the host.
     pub volumes: Observed<Vec<String>>,
+    /// The snapshot that has to save these volumes first.
+    pub final_snapshot: Option<FinalSnapshot>,
     /// Whether the network exists and belongs to the cluster.
     pub network: Observed<bool>,
     /// The number of Secrets and `ConfigMap`s of the cluster that have no deletion timestamp.
@@ -58,7 +61,10 @@ pub fn decide_deletion(observed: &ClusterDeletion) -> Decision {
     if observed.upgrades > 0 {
         return waiting(&crate::message::count(observed.upgrades, "ClusterUpgrade"));
     }
-    // They go before the network, whose metadata says whose they are.
+    if let Some(snapshot) = &observed.final_snapshot {
+        return snapshot.decide(Effect::CreateFinalSnapshotOfVolumes);
+    }
+    // The volumes go before the network, whose metadata says whose they are.
     match &observed.volumes {
         _ if observed.retain => {}
         Observed::Unknown(why) => return unknown(Reason::HostUnreachable, why),
@@ -94,6 +100,7 @@ mod tests {
             undeleted_upgrades: vec!["next".into()],
             upgrades: 1,
             volumes: Observed::Known(vec!["data".into()]),
+            final_snapshot: None,
             network: Observed::Known(true),
             undeleted_secrets: 5,
             secrets: 5,
@@ -145,6 +152,7 @@ mod tests {
             undeleted_upgrades: Vec::new(),
             upgrades: 0,
             volumes: Observed::Known(Vec::new()),
+            final_snapshot: None,
             network: Observed::Known(false),
             undeleted_secrets: 0,
             secrets: 1,

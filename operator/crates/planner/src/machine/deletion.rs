@@ -7,7 +7,7 @@ use crate::Observed;
 use crate::decision::{RequeueHint, unknown, wait};
 use crate::etcd::Membership;
 
-/// A final snapshot that does not have the machine's disks yet.
+/// A final snapshot that a deletion has to wait for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FinalSnapshot {
     /// The machine's pool was deleted a moment ago. Its cluster and other pools may follow, and then share one snapshot.
@@ -15,6 +15,24 @@ pub enum FinalSnapshot {
     Missing,
     /// It exists; with its name and its message.
     Incomplete(String),
+}
+
+impl FinalSnapshot {
+    /// `create` is the effect that requests the snapshot.
+    pub(crate) fn decide<E>(&self, create: E) -> crate::decision::Decision<E> {
+        let reason = Reason::WaitingForFinalSnapshot;
+        match self {
+            Self::Early => wait(reason, "the final snapshot is about to be taken", RequeueHint::Soon),
+            Self::Missing => crate::decision::Decision::Run(create),
+            Self::Incomplete(state) => wait(
+                reason,
+                format!(
+                    "waiting for the final snapshot {state}; to delete without it, set spec.deletionPolicy of the DevCluster to Delete"
+                ),
+                RequeueHint::Later,
+            ),
+        }
+    }
 }
 
 /// A control plane whose cluster stays, and has no other copy of its data.
@@ -143,18 +161,7 @@ fn await_final_snapshot(observed: &MachineDeletion, snapshot: &FinalSnapshot) ->
     if (observed.cluster_deleting || observed.has_outage) && is_on(&observed.domain) {
         return Decision::Run(Effect::FlushAndPowerOff);
     }
-    let reason = Reason::WaitingForFinalSnapshot;
-    match snapshot {
-        FinalSnapshot::Early => wait(reason, "the final snapshot is about to be taken", RequeueHint::Soon),
-        FinalSnapshot::Missing => Decision::Run(Effect::CreateFinalSnapshot),
-        FinalSnapshot::Incomplete(state) => wait(
-            reason,
-            format!(
-                "waiting for the final snapshot {state}; to delete without it, set spec.deletionPolicy of the DevCluster to Delete"
-            ),
-            RequeueHint::Later,
-        ),
-    }
+    snapshot.decide(Effect::CreateFinalSnapshot)
 }
 
 /// Kubernetes cannot take a deletion back, so the machine keeps serving the cluster, undrained, until another one has joined it.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use seedbed_simulation::harness::{is_ready, list_in_child};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::crash_during;
 use super::run::{ScenarioRun, run};
@@ -75,8 +75,12 @@ async fn volumes(run: &mut ScenarioRun) {
         child::on_host(env).len() == 1 && list_in_child(env, ATTACHMENTS).is_empty()
     })
     .await;
+    env.patch_spec("DevCluster", "demo", &json!({"deletionPolicy": "Snapshot"})).unwrap();
     run.advance(Duration::from_secs(30)).await;
+    env.lose_machine(&env.get("DevMachine", "demo-cp-0").unwrap());
     env.delete("DevCluster", "demo").unwrap();
     run.until("deleted", async |env| env.list("DevCluster").is_empty() && child::on_host(env).is_empty())
         .await;
+    env.delete("ClusterSnapshot", child::name(&env.list("ClusterSnapshot")[0])).unwrap();
+    run.until("no snapshot is left", async |env| env.list("ClusterSnapshot").is_empty()).await;
 }

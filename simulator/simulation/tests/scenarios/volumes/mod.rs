@@ -6,6 +6,7 @@ mod random_runs;
 use std::time::Duration;
 
 use child::{claim, create_claim, create_with_addon, on_host};
+use rstest::rstest;
 use seedbed_simulation::harness::{VERSION, condition, environment, is_ready, reason, until};
 use seedbed_simulation::objects::{clone, cluster, restore, snapshot};
 use seedbed_simulation::{Environment, Operator};
@@ -67,12 +68,22 @@ async fn undo_snapshot_has_the_later_volumes() {
     assert_eq!(on_host(&env), both);
 }
 
+#[rstest]
+#[case::intact(false, false)]
+#[case::only_disk_is_lost(true, false)]
+#[case::no_machine_is_left(true, true)]
 #[tokio::test(start_paused = true)]
-async fn final_snapshot_has_the_volumes() {
+async fn final_snapshot_has_the_volumes(#[case] loses_disk: bool, #[case] deletes_machine: bool) {
     let (env, _operator) = with_volume().await;
     let copy = format!(".{}.snapshot", on_host(&env)[0]);
     env.delete("ClusterSnapshot", "first").unwrap();
     env.patch_spec("DevCluster", "demo", &json!({"deletionPolicy": "Snapshot"})).unwrap();
+    if loses_disk {
+        env.lose_machine(&env.get("DevMachine", "demo-cp-0").unwrap());
+    }
+    if deletes_machine {
+        env.delete("DevMachine", "demo-cp-0").unwrap();
+    }
     sleep(Duration::from_mins(1)).await;
     env.delete("DevCluster", "demo").unwrap();
     until(&env, "deleted", async |env| env.list("DevCluster").is_empty()).await;
