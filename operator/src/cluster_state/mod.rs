@@ -164,7 +164,7 @@ impl ClusterState {
         .await
     }
 
-    async fn change_allocations(
+    pub async fn change_allocations(
         &self,
         cluster: &DevCluster,
         change: impl FnOnce(&mut Allocations),

@@ -178,15 +178,25 @@ impl Source {
         self.volumes.restore(&self.contents.storage, &metadata::uid(&self.snapshot)).await
     }
 
-    /// Replaces the volumes of a cluster that has no machines. Old and new ones have the same names, so a second call starts over.
+    /// Replaces the volumes of a cluster that has no machines. Old and new ones have the same names, so the allocations record that the old
+    /// ones are gone. The next attempt then keeps the copies that are complete.
     pub async fn replace_volumes(
         &self,
         cluster: &DevCluster,
+        restore: &ClusterRestore,
         ctx: &ControllerContext,
-    ) -> Result<(), HypervisorError> {
+    ) -> Result<(), ReconcileError> {
         let _lock = ctx.volume_locks.lock(&metadata::uid(cluster)).await;
-        self.volumes.delete_all().await?;
-        self.create_volumes().await
+        if self.contents.storage.is_empty() {
+            return Ok(self.volumes.delete_all().await?);
+        }
+        let record = Some(format!("{}/{}", metadata::uid(restore), metadata::uid(&self.snapshot)));
+        let stored = ctx.cluster_state.allocations(cluster).await?;
+        if stored.is_none_or(|stored| stored.allocations.volumes_restored_by != record) {
+            self.volumes.delete_all().await?;
+            ctx.cluster_state.change_allocations(cluster, |all| all.volumes_restored_by = record).await?;
+        }
+        Ok(self.create_volumes().await?)
     }
 
     /// Returns the snapshot if a new clone has the room for its volumes.

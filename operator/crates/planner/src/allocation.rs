@@ -46,6 +46,9 @@ pub struct Allocations {
     /// The settings that the control plane runs with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<Box<seedbed_crds::ClusterSettings>>,
+    /// The UIDs of the last restore that has deleted the cluster's volumes, and of the snapshot from which it copies the new ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volumes_restored_by: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -212,6 +215,7 @@ mod tests {
             machines: BTreeMap::new(),
             initialized: false,
             recovery: None,
+            volumes_restored_by: None,
             inherited: BTreeMap::new(),
             former_endpoints: BTreeSet::new(),
             settings: None,

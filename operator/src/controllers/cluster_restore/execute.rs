@@ -51,7 +51,7 @@ pub async fn execute(
             ctx.cluster_state.record_restore(cluster()?, &source.contents).await?;
             // The first machine is the record that the volumes are those of the snapshot.
             if indices.len() == source.contents.machines.len() {
-                source.replace_volumes(cluster()?, ctx).await?;
+                source.replace_volumes(cluster()?, restore, ctx).await?;
             }
             for member in
                 source.contents.machines.iter().filter(|member| indices.contains(&member.address_index))

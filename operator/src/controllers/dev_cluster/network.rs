@@ -165,6 +165,7 @@ pub async fn allocate(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(
         machines: BTreeMap::new(),
         initialized: false,
         recovery: None,
+        volumes_restored_by: None,
         settings: scope.source().and_then(|source| source.contents.settings.clone()),
         former_endpoints: scope
             .source()

@@ -2,6 +2,7 @@
 
 pub mod child;
 mod random_runs;
+mod slow_copies;
 
 use std::time::Duration;
 
@@ -16,16 +17,27 @@ use tokio::time::sleep;
 /// Returns a Ready cluster with a volume of 1Gi, and its snapshot `first`.
 async fn with_volume() -> (Environment, Operator) {
     let env = environment();
-    let operator = env.start_operator();
-    create_with_addon(&env, 0);
-    until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
-    create_claim(&env, claim("data", "plain"));
-    sleep(Duration::from_mins(1)).await;
-    child::bind(&env);
-    env.create(snapshot("first", "demo")).unwrap();
-    until(&env, "the snapshot", async |env| is_ready(env, "ClusterSnapshot", "first")).await;
-    assert_eq!(on_host(&env).len(), 1);
+    let operator = start_with_volume(&env, "1Gi").await;
     (env, operator)
+}
+
+async fn start_with_volume(env: &Environment, size: &str) -> Operator {
+    let operator = env.start_operator();
+    create_with_addon(env, 0);
+    until(env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
+    add_volume(env, "data", size).await;
+    env.create(snapshot("first", "demo")).unwrap();
+    until(env, "the snapshot", async |env| is_ready(env, "ClusterSnapshot", "first")).await;
+    assert_eq!(on_host(env).len(), 1);
+    operator
+}
+
+async fn add_volume(env: &Environment, name: &str, size: &str) {
+    let mut claim = claim(name, "plain");
+    claim["spec"]["resources"]["requests"]["storage"] = size.into();
+    create_claim(env, claim);
+    sleep(Duration::from_mins(1)).await;
+    child::bind(env);
 }
 
 fn orphans(env: &Environment) -> String {
