@@ -160,7 +160,6 @@ fn request(source: &Source, name: &str) -> ResourceRequest {
     let control_plane = source.cluster(name).spec.control_plane;
     let workers =
         source.node_pools(name).into_iter().flat_map(|pool| of(&pool.spec.machine, pool.spec.replicas));
-    workers
-        .chain(of(&control_plane.machine, control_plane.replicas))
-        .fold(ResourceRequest::default(), ResourceRequest::plus)
+    let volumes = ResourceRequest { memory_bytes: 0, disk_bytes: source.storage_bytes() };
+    workers.chain(of(&control_plane.machine, control_plane.replicas)).fold(volumes, ResourceRequest::plus)
 }

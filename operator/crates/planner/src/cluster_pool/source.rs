@@ -42,6 +42,14 @@ impl Source {
         }
     }
 
+    /// Returns the disk space of the volumes with which a member starts.
+    pub fn storage_bytes(&self) -> u64 {
+        match self {
+            Self::Template(_) => 0,
+            Self::Snapshot { contents, .. } => contents.storage_bytes(),
+        }
+    }
+
     /// Returns the node pools of the member with this name.
     pub fn node_pools(&self, member: &str) -> Vec<NodePool> {
         match self {

@@ -1,5 +1,6 @@
 //! The volumes of the add-on `seedbed-csi` as a part of their cluster.
 
+mod capacity;
 pub mod child;
 mod random_runs;
 mod slow_copies;

@@ -1,0 +1,41 @@
+//! Volumes compete with machines and with the members of cluster pools for the disk space of a host.
+
+use std::time::Duration;
+
+use seedbed_simulation::harness::{VERSION, environment};
+use seedbed_simulation::objects::cluster_pool;
+use seedbed_simulation::{Environment, Operator};
+use serde_json::json;
+use tokio::time::sleep;
+
+use super::start_with_volume;
+
+/// Returns a host with 4096Gi, a cluster with a disk of 20Gi and a volume of this size, and its snapshot `first`.
+async fn with_large_volume(size: &str) -> (Environment, Operator) {
+    let env = environment();
+    let limits = json!({"storagePerCluster": "1Pi", "diskOvercommitPercent": 100});
+    env.patch_spec("HypervisorHost", "local", &limits).unwrap();
+    let operator = start_with_volume(&env, size).await;
+    (env, operator)
+}
+
+fn create_pool(env: &Environment, size: u64) {
+    env.create(cluster_pool("ci", VERSION, size)).unwrap();
+    env.patch_spec("ClusterPool", "ci", &json!({"template": null, "snapshotRef": {"name": "first"}}))
+        .unwrap();
+}
+
+fn has_one_member(env: &Environment) -> bool {
+    env.get("ClusterPool", "ci").unwrap()["status"]["available"] == 1
+}
+
+#[tokio::test(start_paused = true)]
+async fn pool_creates_only_members_whose_volumes_fit() {
+    let (env, _operator) = with_large_volume("1500Gi").await;
+    create_pool(&env, 2);
+    for _ in 0..200 {
+        sleep(Duration::from_secs(5)).await;
+        assert!(env.list("DevCluster").len() <= 2, "a second member was created");
+    }
+    assert!(has_one_member(&env));
+}
