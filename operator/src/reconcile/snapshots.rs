@@ -1,13 +1,14 @@
 //! What restores, clones and upgrades do with snapshots: take one, load one, and create its machines.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, Resource, ResourceExt};
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{
     ClusterRestore, ClusterSnapshot, ClusterSnapshotSpec, DesiredPowerState, DevCluster, DevMachine,
-    DevMachineSpec, LocalReference, MachineSource, Mount, NetworkConnection, NodePool,
+    DevMachineSpec, LocalReference, MachineSource, Mount, NetworkConnection, NodePool, VolumeStatus,
 };
 use seedbed_hypervisor::{Hypervisor, HypervisorError};
 use seedbed_pki::ClusterPki;
@@ -25,6 +26,7 @@ use crate::hosts::volumes::ClusterVolumes;
 use crate::kube_ext::metadata;
 use crate::reconcile::{ControllerContext, file_contents, volume_capacity};
 use crate::resources::cluster::{host_ref, missing_host};
+use crate::resources::volumes::VolumeReport;
 use crate::resources::{machine, snapshot};
 
 /// The hash of settings that no spec has, so that a machine from a snapshot gets the cluster's current ones.
@@ -173,8 +175,28 @@ impl Source {
         self.contents.machines.iter().filter(move |member| !taken(member))
     }
 
-    /// Gives a clone the volumes of the snapshot.
-    pub async fn create_volumes(&self) -> Result<(), HypervisorError> {
+    /// Gives a clone the volumes of the snapshot, and counts them against its host. The controller of volumes reports them only after the
+    /// machines have passed their check of the capacity.
+    pub async fn clone_volumes(
+        &self,
+        cluster: &DevCluster,
+        ctx: &ControllerContext,
+    ) -> Result<(), HypervisorError> {
+        if self.contents.storage.is_empty() {
+            return Ok(());
+        }
+        let volumes = self.contents.storage.iter().map(|(handle, stored)| VolumeStatus {
+            handle: handle.to_string(),
+            bytes: stored.cost(handle),
+            used_by: None,
+            nodes: Vec::new(),
+        });
+        let report = VolumeReport { volumes: volumes.collect(), problems: Vec::new() };
+        ctx.volume_reports.insert(&metadata::uid(cluster), Arc::new(report), ctx.clock.elapsed());
+        self.create_volumes().await
+    }
+
+    async fn create_volumes(&self) -> Result<(), HypervisorError> {
         self.volumes.restore(&self.contents.storage, &metadata::uid(&self.snapshot)).await
     }
 

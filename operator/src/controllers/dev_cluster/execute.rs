@@ -55,7 +55,7 @@ pub async fn execute(
         Effect::CloneControlPlanes(indices) => {
             let Some(source) = scope.source() else { return Ok(()) };
             if indices.len() == source.contents.control_planes().count() {
-                source.create_volumes().await?;
+                source.clone_volumes(cluster, ctx).await?;
             }
             for member in
                 source.contents.control_planes().filter(|member| indices.contains(&member.address_index))

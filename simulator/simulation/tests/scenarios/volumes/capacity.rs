@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use seedbed_simulation::harness::{VERSION, environment};
-use seedbed_simulation::objects::cluster_pool;
+use seedbed_simulation::harness::{VERSION, condition, environment, until};
+use seedbed_simulation::objects::{clone, cluster_pool};
 use seedbed_simulation::{Environment, Operator};
 use serde_json::json;
 use tokio::time::sleep;
@@ -38,4 +38,16 @@ async fn pool_creates_only_members_whose_volumes_fit() {
         assert!(env.list("DevCluster").len() <= 2, "a second member was created");
     }
     assert!(has_one_member(&env));
+}
+
+#[tokio::test(start_paused = true)]
+async fn machines_of_a_clone_do_not_get_the_space_of_its_volumes() {
+    let (env, _operator) = with_large_volume("2030Gi").await;
+    let [cluster, _] = clone("try", "first", VERSION, 0);
+    env.create(cluster).unwrap();
+    until(&env, "refused", async |env| {
+        condition(env, "DevCluster", "try", "Ready").2.contains("of disk space left")
+    })
+    .await;
+    assert_eq!(env.inventory().await.domains.len(), 1);
 }
