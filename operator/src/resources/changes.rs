@@ -12,7 +12,7 @@ use seedbed_crds::{
 
 use crate::resources::cluster::hibernation_stage;
 use crate::resources::conditions::HasConditions;
-use crate::resources::{member, restore, snapshot, upgrade};
+use crate::resources::{member, restore, snapshot, upgrade, volumes};
 
 /// Returns the values that machines and pools depend on.
 pub fn of_cluster(cluster: &DevCluster) -> impl Debug + use<> {
@@ -44,6 +44,7 @@ pub fn of_tenant(cluster: &DevCluster) -> impl Debug + use<> {
         ),
         [condition::READY, condition::STALLED, condition::ADDONS_READY].map(state),
         (member::is_prepared(cluster), hibernation_stage(cluster)),
+        volumes::bytes(volumes::in_status(cluster)),
     )
 }
 

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use seedbed_simulation::harness::{VERSION, condition, environment, until};
+use seedbed_simulation::harness::{VERSION, condition, environment, is_ready, until};
 use seedbed_simulation::objects::{clone, cluster_pool};
 use seedbed_simulation::{Environment, Operator};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::start_with_volume;
+use super::child::on_host;
+use super::{add_volume, start_with_volume};
 
 /// Returns a host with 4096Gi, a cluster with a disk of 20Gi and a volume of this size, and its snapshot `first`.
 async fn with_large_volume(size: &str) -> (Environment, Operator) {
@@ -50,4 +51,25 @@ async fn machines_of_a_clone_do_not_get_the_space_of_its_volumes() {
     })
     .await;
     assert_eq!(env.inventory().await.domains.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unclaimed_member_gives_way_to_a_volume() {
+    let (env, _operator) = with_large_volume("1500Gi").await;
+    create_pool(&env, 1);
+    until(&env, "a member", async |env| has_one_member(env)).await;
+    add_volume(&env, "second", "1500Gi").await;
+    until(&env, "no member", async |env| env.list("DevCluster").len() == 1).await;
+    assert_eq!(on_host(&env).len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unclaimed_member_gives_way_to_the_volumes_of_a_clone() {
+    let (env, _operator) = with_large_volume("1500Gi").await;
+    create_pool(&env, 1);
+    until(&env, "a member", async |env| has_one_member(env)).await;
+    let [cluster, _] = clone("try", "first", VERSION, 0);
+    env.create(cluster).unwrap();
+    until(&env, "the clone", async |env| is_ready(env, "DevCluster", "try")).await;
+    assert_eq!(on_host(&env).len(), 2);
 }
