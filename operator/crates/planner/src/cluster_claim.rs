@@ -49,6 +49,8 @@ pub struct Queue {
 pub struct Bound {
     pub cluster: String,
     pub since: Timestamp,
+    /// Whether the cluster has `spec.paused`.
+    pub is_paused: bool,
     pub health: Health,
     pub kubeconfig: Kubeconfig,
 }
@@ -94,8 +96,11 @@ impl ClaimObservation {
         self.bound()?.since.checked_add(self.lifetime?).ok()
     }
 
-    /// Returns the time until the claim is deleted.
+    /// Returns the time until the claim is deleted. A deletion cannot be taken back, so it waits while the cluster is paused.
     pub fn time_left(&self) -> Option<SignedDuration> {
+        if self.bound()?.is_paused {
+            return None;
+        }
         let earliest = self.watched_since.checked_add(GRACE_PERIOD).ok()?;
         Some(self.expires_at()?.max(earliest).duration_since(self.now))
     }
@@ -171,7 +176,13 @@ mod tests {
     }
 
     fn bound(health: Health, kubeconfig: Kubeconfig) -> ClaimObservation {
-        claim(Binding::Bound(Bound { cluster: "ci-a".into(), since: minute(90), health, kubeconfig }))
+        claim(Binding::Bound(Bound {
+            cluster: "ci-a".into(),
+            since: minute(90),
+            is_paused: false,
+            health,
+            kubeconfig,
+        }))
     }
 
     fn effect(observed: &ClaimObservation) -> Option<Effect> {
@@ -207,6 +218,14 @@ mod tests {
             let decision = decide(&bound(health, Kubeconfig::Foreign), "a-claim-kubeconfig");
             assert!(matches!(decision, Decision::Wait(Wait { stalled: true, .. })), "{decision:?}");
         }
+    }
+
+    #[test]
+    fn claim_of_a_paused_cluster_does_not_expire() {
+        let mut observed = bound(Health::Ready, Kubeconfig::Current);
+        observed.lifetime = Some(SignedDuration::from_mins(1));
+        observed.binding = Binding::Bound(Bound { is_paused: true, ..observed.bound().unwrap().clone() });
+        assert_eq!(effect(&observed), None);
     }
 
     #[test]

@@ -41,6 +41,7 @@ pub async fn observe(
             Binding::Bound(Bound {
                 cluster: name,
                 since: since.unwrap_or(now),
+                is_paused: cluster.is_some_and(|cluster| cluster.spec.paused),
                 health,
                 kubeconfig: details.secret.state(claim),
             })
