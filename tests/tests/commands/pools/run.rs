@@ -3,8 +3,8 @@
 use std::{
     fs,
     io::{BufRead as _, BufReader},
-    os::unix::process::ExitStatusExt as _,
-    process::{Child, Stdio},
+    os::unix::process::{CommandExt as _, ExitStatusExt as _},
+    process::{Child, Command, Stdio},
 };
 
 use nix::{
@@ -124,5 +124,31 @@ pub async fn claim_expires_after_sigkill(ctx: TestContext) {
     assert_eq!(child.wait().unwrap().signal(), Some(Signal::SIGKILL as i32));
     user.wait_until_none("ClusterClaim", "").await;
     user.wait_until_none("DevCluster", CLAIMED).await;
+    user.run("pool delete ci");
+}
+
+/// Starts a command that ends with `sh -c`, and returns it with the first line of the script's output.
+fn start_script(mut command: Command, script: &str) -> (Child, String) {
+    let mut child = command.arg(script).stdout(Stdio::piped()).spawn().unwrap();
+    let line = BufReader::new(child.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap();
+    (child, line)
+}
+
+pub async fn hangup_leaves_nothing(ctx: TestContext) {
+    let user = User::new(ctx, "run-hangup").await;
+    user.run(&format!("pool create ci {SMALL}"));
+    for (disposition, code) in [("--default-signal=HUP", 129), ("--ignore-signal=HUP", 0)] {
+        let plugin = user.command("cluster run --pool ci -- sh -c");
+        let mut command = Command::new("env");
+        command.arg(disposition).arg(plugin.get_program()).args(plugin.get_args()).stdin(Stdio::piped());
+        command.env_clear().envs(plugin.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command.current_dir(&user.dir).process_group(0);
+        let (mut child, _) = start_script(command, "echo started; exec cat");
+        killpg(pid(&child), Signal::SIGHUP).unwrap();
+        // Waiting closes the input, which ends `cat` if it has survived.
+        assert_eq!(child.wait().unwrap().code(), Some(code), "{disposition}");
+        assert!(user.names("ClusterClaim", "").await.is_empty());
+        assert_eq!(fs::read_dir(user.dir.join("tmp")).unwrap().count(), 0, "the kubeconfig is left");
+    }
     user.run("pool delete ci");
 }

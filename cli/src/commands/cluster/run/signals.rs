@@ -1,6 +1,6 @@
-//! Receives Ctrl-C and SIGTERM, which from then on do not end the process.
+//! Receives the signals that ask a process to end, such as Ctrl-C. From then on, they no longer end it.
 
-use std::{pin::pin, time::Duration};
+use std::{fs, future::poll_fn, pin::pin, task::Poll, time::Duration};
 
 use futures::FutureExt as _;
 use nix::sys::signal::Signal;
@@ -9,10 +9,12 @@ use tokio::signal::unix::{self, SignalKind};
 use crate::error::Error;
 
 const GRACE_PERIOD: Duration = Duration::from_secs(5);
+/// These stay ignored if the caller wants that, as `nohup` does.
+const UNLESS_IGNORED: [Signal; 5] =
+    [Signal::SIGHUP, Signal::SIGQUIT, Signal::SIGUSR1, Signal::SIGUSR2, Signal::SIGALRM];
 
 pub(super) struct Signals {
-    interrupt: unix::Signal,
-    terminate: unix::Signal,
+    queues: Vec<(Signal, unix::Signal)>,
 }
 
 /// The exit code that a shell reports for the signal.
@@ -20,22 +22,33 @@ pub(super) struct Interrupted(pub(super) u8);
 
 impl Signals {
     pub(super) fn listen() -> Result<Self, Error> {
-        let listen = |kind| unix::signal(kind).map_err(Error::run("the signal handler"));
-        Ok(Self { interrupt: listen(SignalKind::interrupt())?, terminate: listen(SignalKind::terminate())? })
+        let others = UNLESS_IGNORED.into_iter().filter(|signal| !is_ignored(*signal));
+        let mut queues = Vec::new();
+        for signal in [Signal::SIGINT, Signal::SIGTERM].into_iter().chain(others) {
+            let queue = unix::signal(SignalKind::from_raw(signal as i32))
+                .map_err(Error::run("the signal handler"))?;
+            queues.push((signal, queue));
+        }
+        Ok(Self { queues })
     }
 
     pub(super) async fn next(&mut self) -> Signal {
-        tokio::select! {
-            biased;
-            _ = self.interrupt.recv() => Signal::SIGINT,
-            _ = self.terminate.recv() => Signal::SIGTERM,
-        }
+        poll_fn(|context| {
+            for (signal, queue) in &mut self.queues {
+                if queue.poll_recv(context).is_ready() {
+                    return Poll::Ready(*signal);
+                }
+            }
+            Poll::Pending
+        })
+        .await
     }
 
     /// Forgets this signal if it has arrived again.
     pub(super) fn discard(&mut self, signal: Signal) {
-        let queue = if signal == Signal::SIGINT { &mut self.interrupt } else { &mut self.terminate };
-        queue.recv().now_or_never();
+        if let Some((_, queue)) = self.queues.iter_mut().find(|(other, _)| *other == signal) {
+            queue.recv().now_or_never();
+        }
     }
 
     /// Abandons the work if a signal arrives.
@@ -61,4 +74,11 @@ impl Signals {
         }
         result
     }
+}
+
+fn is_ignored(signal: Signal) -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap_or_default();
+    // The lowest bit is that of signal 1.
+    u64::from_str_radix(mask.trim(), 16).is_ok_and(|mask| mask & (1 << (signal as i32 - 1)) != 0)
 }
