@@ -21,6 +21,7 @@ pub fn cases() -> Vec<Case> {
     let slow = [
         Case::new("run: each signal reaches the command once", run::each_signal_reaches_the_command_once),
         Case::new("run: a hangup leaves nothing, unless it is ignored", run::hangup_leaves_nothing),
+        Case::new("run: no process outlives it", run::no_process_outlives_it),
         Case::new("run: a wait that ends early leaves no claim", run::abandoned_wait_leaves_no_claim),
         Case::new("run: the claim is extended, and expires after SIGKILL", run::claim_expires_after_sigkill),
         Case::new("pools: other commands respect the owners of members", members::commands_respect_owners),

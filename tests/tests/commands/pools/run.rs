@@ -152,3 +152,23 @@ pub async fn hangup_leaves_nothing(ctx: TestContext) {
     }
     user.run("pool delete ci");
 }
+
+pub async fn no_process_outlives_it(ctx: TestContext) {
+    let user = User::new(ctx, "run-orphans").await;
+    user.run(&format!("pool create ci {SMALL}"));
+    let start = |script: &str| start_script(user.command("cluster run --pool ci -- sh -c"), script);
+
+    // The outer shell ends at the signal, and does not pass it on.
+    let tests =
+        r#"sh -c 'trap "kubectl get nodes >cleaned; exit" TERM; echo started; sleep 60 & wait' && true"#;
+    let (mut child, _) = start(tests);
+    kill(pid(&child), Signal::SIGTERM).unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(143));
+    let cleaned = fs::read_to_string(user.dir.join("cleaned")).unwrap_or_default();
+    assert!(cleaned.contains("Ready"), "the tests could not clean up in their cluster: {cleaned:?}");
+
+    let (mut child, daemon) = start("trap '' TERM; setsid sleep 60 & echo $!");
+    assert_eq!(child.wait().unwrap().code(), Some(0));
+    assert!(!fs::exists(format!("/proc/{daemon}")).unwrap(), "a daemon is left");
+    user.run("pool delete ci");
+}

@@ -2,6 +2,7 @@
 //!
 //! Unlike the other commands, it has to clean up after a signal. So nothing that it calls may use `interrupt`, which ends the process.
 
+mod descendants;
 mod evidence;
 mod lifetime;
 mod order;

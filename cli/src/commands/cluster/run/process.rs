@@ -15,12 +15,12 @@ use std::{
 };
 
 use nix::{
-    sys::signal::kill,
+    sys::signal::{Signal, kill},
     unistd::{AccessFlags, Pid, access, getpgid, getpgrp},
 };
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::signals::Signals;
+use super::{descendants::Descendants, signals::Signals};
 use crate::{commands::shell::exit_code, console::Console};
 
 /// `timeout` signals its child, and the group right afterwards. Within this time, both count as one signal.
@@ -81,7 +81,7 @@ fn check(program: &OsStr, search: &OsStr) -> io::Result<()> {
     }
 }
 
-/// Runs the command with the input and the outputs of this process, until it ends.
+/// Runs the command with the input and the outputs of this process, until it and all its processes have ended.
 pub(super) async fn run(command: &mut Command, signals: &mut Signals) -> Result<Ending, Failure> {
     let program = command.get_program().to_owned();
     supervise(command, signals).await.map_err(|cause| Failure { program, cause })
@@ -89,29 +89,54 @@ pub(super) async fn run(command: &mut Command, signals: &mut Signals) -> Result<
 
 async fn supervise(command: &mut Command, signals: &mut Signals) -> io::Result<Ending> {
     let mut exits = signal(SignalKind::child())?;
+    let descendants = Descendants::track()?;
+    // It starts first, so that it gets every signal that the command gets.
+    let mut witness = Witness::start();
     let mut child = command.spawn()?;
-    let (pid, mut witness, mut was_interrupted) =
-        (Pid::from_raw(child.id().cast_signed()), Witness::start(), false);
-    loop {
+    let pid = pid_of(&child);
+    let mut was_interrupted = false;
+    let mut was_group_signaled = false;
+    let status = loop {
         if let Some(status) = child.try_wait()? {
-            // The command can end before the plugin has noticed the same signal.
-            was_interrupted |= witness.finish().is_some();
-            return Ok(Ending { code: exit_code(status), was_interrupted });
+            break status;
         }
         let received = tokio::select! {
-            _ = exits.recv() => continue,
+            _ = exits.recv() => {
+                let awaited: Vec<Pid> = witness.0.iter().chain([&child]).map(pid_of).collect();
+                descendants.reap(&awaited);
+                continue;
+            }
             received = signals.next() => received,
         };
         was_interrupted = true;
-        tokio::time::sleep(SETTLING_TIME).await;
-        signals.discard(received);
-        let was_for_group =
-            std::mem::replace(&mut witness, Witness::start()).finish() == Some(received as i32);
+        settle(received, signals).await;
+        was_group_signaled = std::mem::replace(&mut witness, Witness::start()).finish() == Some(received);
         // Nothing has waited for the command yet, so its ID cannot belong to another process.
-        if !was_for_group || getpgid(Some(pid)) != Ok(getpgrp()) {
+        if !was_group_signaled || getpgid(Some(pid)) != Ok(getpgrp()) {
             let _ = kill(pid, received);
         }
+    };
+    // The command can end before the plugin has noticed the same signal.
+    if let Some(received) = witness.finish() {
+        was_interrupted = true;
+        was_group_signaled = true;
+        settle(received, signals).await;
     }
+    if was_group_signaled {
+        // They have got that signal too, and may be cleaning up.
+        descendants.wait(signals).await;
+    }
+    descendants.terminate(signals).await;
+    Ok(Ending { code: exit_code(status), was_interrupted })
+}
+
+async fn settle(received: Signal, signals: &mut Signals) {
+    tokio::time::sleep(SETTLING_TIME).await;
+    signals.discard(received);
+}
+
+fn pid_of(child: &Child) -> Pid {
+    Pid::from_raw(child.id().cast_signed())
 }
 
 /// An idle process in the same group. A signal does not say to whom it was sent, but only one for the group ends this process too.
@@ -124,8 +149,9 @@ impl Witness {
     }
 
     /// Ends the process by closing its input. Returns the signal that has ended it before.
-    fn finish(self) -> Option<i32> {
-        self.0?.wait().ok()?.signal()
+    fn finish(self) -> Option<Signal> {
+        let status = self.0?.wait().ok()?;
+        Signal::try_from(status.signal()?).ok()
     }
 }
 
