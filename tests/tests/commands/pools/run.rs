@@ -43,6 +43,7 @@ pub async fn failure_leaves_only_evidence(ctx: TestContext) {
     assert_eq!((output.status.code(), &output.stdout[..]), (Some(3), &b"typed\n600\n2\n"[..]), "{output:?}");
     assert_eq!(bundles(&user), 1, "{output:?}");
     assert_eq!(fs::read(user.dir.join("config")).unwrap(), before);
+    assert!(!user.dir.join(".kube/cache").exists(), "the next cluster would get the discovery cache");
     assert_eq!(fs::read_dir(user.dir.join("tmp")).unwrap().count(), 0, "the kubeconfig is left");
     for kind in ["DevCluster", "NodePool"] {
         user.wait_until_none(kind, "").await;

@@ -126,5 +126,7 @@ fn give_kubeconfig(command: &mut Command, text: &str) -> Result<TempDir, Error> 
     let file = File::options().write(true).create_new(true).mode(0o600).open(&path);
     file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(Error::file("write", &path))?;
     command.env("KUBECONFIG", path);
+    // kubectl caches the API resources by the address of the server, which a later cluster can get.
+    command.env("KUBECACHEDIR", dir.path().join("cache"));
     Ok(dir)
 }
