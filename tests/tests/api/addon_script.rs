@@ -18,6 +18,10 @@ pub fn cases() -> Vec<Case> {
         Case::new("add-ons: hooks that delete themselves do not block Helm", vanishing_hooks_do_not_block),
         Case::new("add-ons: a load balancer needs no address", load_balancer_needs_no_address),
         Case::new("add-ons: Longhorn keeps its data and its default class", longhorn_is_handled_with_care),
+        Case::new(
+            "add-ons: the snapshot controller stays while it has snapshots",
+            snapshots_keep_their_controller,
+        ),
         Case::new("add-ons: a missing chart names its remedy", missing_chart_names_its_remedy),
     ];
     cases.into_iter().map(|case| case.only_if(addons().is_some())).collect()
@@ -183,4 +187,21 @@ async fn missing_chart_names_its_remedy(ctx: TestContext) {
           echo "$output" | grep -q "chart of $name .*kubectl seedbed up"
         done"#;
     run(&ctx, script, &[]);
+}
+
+async fn snapshots_keep_their_controller(ctx: TestContext) {
+    ctx.create_namespace("backups").await;
+    let snapshot = json!({
+        "apiVersion": "snapshot.storage.k8s.io/v1", "kind": "VolumeSnapshot",
+        "metadata": {"namespace": "backups", "name": "nightly"}, "spec": {"source": {"persistentVolumeClaimName": "data"}},
+    });
+    let script = r#"addon remove snapshot-controller backups
+        kubectl apply --filename "$CHARTS/snapshot-controller/crds"
+        kubectl wait --for=condition=Established --filename "$CHARTS/snapshot-controller/crds"
+        echo "$MANIFEST" | kubectl create --filename -
+        if output=$(addon remove snapshot-controller backups 2>&1); then exit 1; fi
+        echo "$output" | grep 'such as backups/nightly still need it'
+        echo "$MANIFEST" | kubectl delete --filename -
+        addon remove snapshot-controller backups"#;
+    run(&ctx, script, &[snapshot]);
 }
