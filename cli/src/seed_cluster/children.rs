@@ -80,6 +80,8 @@ fn use_address(access: &mut ClusterAccess, cluster: &DevCluster) {
             (server.host().filter(|host| host.parse::<IpAddr>().is_err()), server.port())
     {
         access.cluster["server"] = format!("https://{}:{port}", ipam::api_server_address(&cidr)).into();
-        access.cluster["tls-server-name"] = name.into();
+        if access.cluster["tls-server-name"].is_null() {
+            access.cluster["tls-server-name"] = name.into();
+        }
     }
 }

@@ -46,8 +46,8 @@ impl ClusterState {
         let keys = self.pki(cluster).await?;
         let ca = keys.as_ref().map(|keys| &keys.ca);
         let now = self.clock.now().as_second();
-        let url = server_url(cluster, address);
-        let is_current = secret.is_some_and(|secret| is_current(&secret, &url, ca, now));
+        let server = Server::of(cluster, address, stored);
+        let is_current = secret.is_some_and(|secret| is_current(&secret, &server, ca, now));
         if is_current {
             self.kubeconfigs.insert(&uid, address, elapsed);
         }
@@ -64,33 +64,46 @@ impl ClusterState {
         let (Some(keys), Some(address)) = (keys, api_server_address(&metadata::name(cluster), stored)) else {
             return Ok(());
         };
-        let secret = new_secret(cluster, address, &keys.ca, admin_lifetime(&*self.clock))?;
+        let server = Server::of(cluster, address, stored);
+        let secret = new_secret(cluster, server, &keys.ca, admin_lifetime(&*self.clock))?;
         secrets::write(&self.client, cluster, secret).await?;
         self.kubeconfigs.insert(&metadata::uid(cluster), address, self.clock.elapsed());
         Ok(())
     }
 }
 
-/// Returns the URL at which users reach the API server.
-fn server_url(cluster: &DevCluster, address: Ipv4Addr) -> String {
-    shared_endpoint(cluster.spec.control_plane_endpoint.as_ref(), address).url()
+/// How users reach the API server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Server {
+    url: String,
+    /// The name that its certificate must have, instead of that in the URL.
+    tls_name: Option<String>,
+}
+
+impl Server {
+    fn of(cluster: &DevCluster, address: Ipv4Addr, stored: Option<&StoredAllocations>) -> Self {
+        Self {
+            url: shared_endpoint(cluster.spec.control_plane_endpoint.as_ref(), address).url(),
+            tls_name: stored.and_then(|stored| stored.allocations.server_name.clone()),
+        }
+    }
 }
 
 fn new_secret(
     cluster: &DevCluster,
-    address: Ipv4Addr,
+    server: Server,
     ca: &CertificateAuthority,
     lifetime: Lifetime,
 ) -> Result<Secret, ReconcileError> {
     let name = metadata::name(cluster);
     let config = Kubeconfig {
-        server: server_url(cluster, address),
+        server: server.url,
         ca_pem: ca.cert_pem.clone(),
         credentials: Credentials::Certificate(admin_certificate(ca, lifetime)?),
         context: format!("{}-{name}", metadata::namespace(cluster)),
         user: format!("{name}-admin"),
         cluster: name.clone(),
-        tls_server_name: None,
+        tls_server_name: server.tls_name,
     };
     let text = config.render().map_err(|e| ReconcileError::step(StepKind::Render, e))?;
     let data = BTreeMap::from([(KEY.to_owned(), ByteString(text.into_bytes()))]);
@@ -98,16 +111,16 @@ fn new_secret(
 }
 
 /// Returns true if the kubeconfig can be used. The CA is not compared while the cluster's keys are missing.
-fn is_current(secret: &Secret, url: &str, ca: Option<&CertificateAuthority>, now: i64) -> bool {
+fn is_current(secret: &Secret, expected: &Server, ca: Option<&CertificateAuthority>, now: i64) -> bool {
     let Some((server, ca_pem, lifetime)) = read(secret) else {
         return false;
     };
-    server == url && ca.is_none_or(|ca| ca.cert_pem == ca_pem) && !lifetime.needs_renewal(now)
+    server == *expected && ca.is_none_or(|ca| ca.cert_pem == ca_pem) && !lifetime.needs_renewal(now)
 }
 
-/// Returns URL and CA of the API server and the lifetime of the client certificate; none if the kubeconfig is
+/// Returns the API server, its CA and the lifetime of the client certificate; none if the kubeconfig is
 /// unreadable.
-fn read(secret: &Secret) -> Option<(String, String, Lifetime)> {
+fn read(secret: &Secret) -> Option<(Server, String, Lifetime)> {
     let decode = |data: String| String::from_utf8(STANDARD.decode(data).ok()?).ok();
     let text = String::from_utf8_lossy(&secret.data.as_ref()?.get(KEY)?.0);
     let config = config::Kubeconfig::from_yaml(&text).ok()?;
@@ -115,7 +128,8 @@ fn read(secret: &Secret) -> Option<(String, String, Lifetime)> {
     let user = config.auth_infos.into_iter().next()?.auth_info?;
     let certificate = decode(user.client_certificate_data?)?;
     let lifetime = Lifetime::of_certificate("the administrator's certificate", &certificate).ok()?;
-    Some((cluster.server?, decode(cluster.certificate_authority_data?)?, lifetime))
+    let server = Server { url: cluster.server?, tls_name: cluster.tls_server_name };
+    Some((server, decode(cluster.certificate_authority_data?)?, lifetime))
 }
 
 #[cfg(test)]
@@ -134,16 +148,21 @@ mod tests {
         let lifetime = Lifetime::starting(now, Duration::from_hours(365 * 24));
         let mut cluster = new_cluster();
         let address = Ipv4Addr::new(10, 64, 0, 2);
-        let secret = new_secret(&cluster, address, &ca, lifetime).unwrap();
-        let url = "https://10.64.0.2:6443";
-        assert!(is_current(&secret, url, Some(&ca), now));
-        assert!(is_current(&secret, url, None, now));
-        assert!(!is_current(&secret, url, Some(&ca), now + year * 3 / 4), "it expires soon");
-        assert!(!is_current(&secret, url, Some(&other), now), "the keys were recreated");
-        assert!(!is_current(&secret, "https://10.64.1.2:6443", Some(&ca), now), "another address");
-        assert!(!is_current(&Secret::default(), url, Some(&ca), now));
+        let secret = new_secret(&cluster, Server::of(&cluster, address, None), &ca, lifetime).unwrap();
+        let at = |url: &str| Server { url: url.to_owned(), tls_name: None };
+        let server = &at("https://10.64.0.2:6443");
+        assert!(is_current(&secret, server, Some(&ca), now));
+        assert!(is_current(&secret, server, None, now));
+        assert!(!is_current(&secret, server, Some(&ca), now + year * 3 / 4), "it expires soon");
+        assert!(!is_current(&secret, server, Some(&other), now), "the keys were recreated");
+        assert!(!is_current(&secret, &at("https://10.64.1.2:6443"), Some(&ca), now), "another address");
+        assert!(!is_current(&Secret::default(), server, Some(&ca), now));
+        let member = Server { tls_name: Some("member".to_owned()), ..server.clone() };
+        assert!(!is_current(&secret, &member, Some(&ca), now), "another name");
+        let of_member = new_secret(&cluster, member.clone(), &ca, lifetime).unwrap();
+        assert!(is_current(&of_member, &member, Some(&ca), now));
         cluster.spec.control_plane_endpoint = Some("api.example.com".to_owned());
-        let named = new_secret(&cluster, address, &ca, lifetime).unwrap();
-        assert!(is_current(&named, "https://api.example.com:6443", Some(&ca), now));
+        let named = new_secret(&cluster, Server::of(&cluster, address, None), &ca, lifetime).unwrap();
+        assert!(is_current(&named, &at("https://api.example.com:6443"), Some(&ca), now));
     }
 }

@@ -41,6 +41,8 @@ pub struct MachineConfig<'a> {
     pub allocation: &'a MachineAllocation,
     pub node_cidr: Ipv4Net,
     pub former_endpoints: FormerEndpoints,
+    /// The name that the cluster's kubeconfig expects in the certificate of the API server.
+    pub server_name: Option<String>,
 }
 
 /// Why the documents of a machine cannot be rendered.
@@ -122,6 +124,7 @@ impl MachineConfig<'_> {
                 control_planes: source.control_plane_count,
                 mounts: self.mounts.to_vec(),
                 former_endpoints: self.former_endpoints.clone(),
+                server_name: self.server_name.clone(),
                 old: Location {
                     node_cidr: source.node_cidr.clone(),
                     endpoint: source.endpoint.clone(),

@@ -83,7 +83,14 @@ fn tls(address: Ipv4Addr, files: &[GuestFile]) -> Result<ServerConfig, String> {
     let (certificate, key) = (file("/ca.crt")?, file("/ca.key")?);
     let ca = CertificateAuthority::from_pem("cluster CA", &certificate, &key).map_err(|e| e.to_string())?;
     let now = jiff::Timestamp::now().as_second();
-    let names = ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost"];
+    // Each real member of a pool has only its own name, which a guest script adds.
+    let names = [
+        "kubernetes",
+        "kubernetes.default",
+        "kubernetes.default.svc",
+        "localhost",
+        "*.member.seedbed.invalid",
+    ];
     let serving = ca
         .server_certificate(
             "kube-apiserver",

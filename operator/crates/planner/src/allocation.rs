@@ -43,6 +43,9 @@ pub struct Allocations {
     /// The addresses and names that the API server had in the clusters from which the disks come.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former_endpoints: BTreeSet<String>,
+    /// A name of the API server that its kubeconfig expects. It tells apart the members of a pool that have the same keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_name: Option<String>,
     /// The settings that the control plane runs with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<Box<seedbed_crds::ClusterSettings>>,
@@ -215,6 +218,7 @@ mod tests {
             machines: BTreeMap::new(),
             initialized: false,
             recovery: None,
+            server_name: None,
             volumes_restored_by: None,
             inherited: BTreeMap::new(),
             former_endpoints: BTreeSet::new(),

@@ -126,6 +126,11 @@ pub fn ingress_domain(namespace: &str, cluster: &str) -> String {
     format!("{cluster}.{namespace}.{INGRESS_ZONE}")
 }
 
+/// Returns a name that only the certificate of this member's API server has. No DNS server knows it.
+pub fn member_server_name(cluster_uid: &str) -> String {
+    format!("{cluster_uid}.member.seedbed.invalid")
+}
+
 pub fn domain_uuid(machine_uid: &str) -> Uuid {
     Uuid::new_v5(&UUID_NAMESPACE, machine_uid.as_bytes())
 }

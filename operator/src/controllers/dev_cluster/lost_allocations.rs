@@ -121,6 +121,7 @@ fn with_reserved_addresses(
         (Some(found), _) => found.clone(),
         (None, Some(node_cidr)) => Allocations {
             recovery: None,
+            server_name: None,
             volumes_restored_by: None,
             inherited: BTreeMap::new(),
             former_endpoints: former_endpoints::reported(cluster).map(|found| found.host.clone()).collect(),

@@ -19,7 +19,7 @@ use crate::cluster_state::node_cidrs::{self, HostCidrs};
 use crate::error::{ReconcileError, StepKind};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
-use crate::resources::machine;
+use crate::resources::{machine, member};
 
 pub fn state(
     scope: &ClusterScope,
@@ -159,12 +159,14 @@ pub async fn allocate(scope: &ClusterScope, ctx: &ControllerContext) -> Result<(
             ReconcileError::step(StepKind::AddressesExhausted, format!("no /{} is free in nodeAddressRange {pool} of HypervisorHost {}: delete clusters, or set a larger nodeAddressRange", ipam::NODE_PREFIX_LEN, host.name_any()))
         })?
     };
+    let is_cloned_member = scope.cluster.spec.source.is_some() && member::pool_uid(&scope.cluster).is_some();
     let allocations = Allocations {
         node_cidr,
         bridge: names::bridge(&metadata::uid(&scope.cluster)),
         machines: BTreeMap::new(),
         initialized: false,
         recovery: None,
+        server_name: is_cloned_member.then(|| names::member_server_name(&metadata::uid(&scope.cluster))),
         volumes_restored_by: None,
         settings: scope.source().and_then(|source| source.contents.settings.clone()),
         former_endpoints: scope

@@ -36,6 +36,7 @@ pub fn config(scope: &MachineScope) -> Result<MachineConfig<'_>, ReconcileError>
         allocation,
         node_cidr,
         former_endpoints: scope.former_endpoints(),
+        server_name: scope.allocations().and_then(|all| all.server_name.clone()),
     })
 }
 

@@ -16,6 +16,7 @@ pub fn claims_and_runs_get_clones(computer: &mut Computer) {
     t.update_contexts();
     t.check("it has no context", t.command("kubectl config get-contexts --output name").prints("seed"));
     claim_with_kubectl(t);
+    old_kubeconfig_opens_no_later_member(t);
     successful_run_leaves_nothing(t);
     failed_run_can_be_debugged(t);
 }
@@ -35,6 +36,17 @@ fn claim_with_kubectl(t: &Terminal) {
     let cluster = t.seed("get clusterclaim mine").field("{.status.cluster}").text();
     t.seed("delete clusterclaim mine").run();
     t.wait_for(300, "the cluster is deleted with its claim", || is_deleted(t, &cluster));
+}
+
+/// A later member can get the address of the ended claim. The test changes the file instead of waiting for that.
+fn old_kubeconfig_opens_no_later_member(t: &Terminal) {
+    let script = r#"server=$(kubectl config view --output 'jsonpath={.clusters[0].cluster.server}')
+        sed -E "s|https://[0-9.:]+|$server|" mine >moved
+        kubectl --kubeconfig moved get configmap stack 2>&1 || true"#;
+    t.check(
+        "the kubeconfig of an ended claim fails",
+        t.seedbed("cluster run --pool ci -- sh -ec").arg(script).prints("*certificate is valid for*"),
+    );
 }
 
 fn successful_run_leaves_nothing(t: &Terminal) {

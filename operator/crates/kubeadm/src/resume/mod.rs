@@ -50,6 +50,8 @@ pub struct Resume {
     pub control_planes: u32,
     pub mounts: Vec<Mount>,
     pub former_endpoints: FormerEndpoints,
+    /// A further name for the certificate of the API server.
+    pub server_name: Option<String>,
     /// What the disks name.
     pub old: Location,
     pub new: Location,
@@ -78,14 +80,17 @@ pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
         ("node_cidr", &input.new.node_cidr),
         ("endpoint", &input.new.endpoint),
         ("ingress_domain", &input.new.ingress_domain),
+        ("server_name", input.server_name.as_deref().unwrap_or_default()),
         ("root", ""),
         ("pki", "/etc/kubernetes/pki"),
         ("work", "/run/seedbed/resume"),
     ]);
+    let mut certificate_names = input.former_endpoints.all.clone();
+    certificate_names.extend(input.server_name.clone());
     let parts = [
         FIRST_LINE,
         &variables,
-        &shell::array("former_endpoints", &input.former_endpoints.all),
+        &shell::array("certificate_names", &certificate_names),
         &former_function,
         include_str!("../functions.sh"),
         READDRESS,

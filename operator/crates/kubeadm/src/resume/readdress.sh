@@ -61,7 +61,7 @@ readdress_files() {
   # The kubelet asks for another one.
   rm -f "$root"/var/lib/kubelet/pki/kubelet-server-*.pem
   [ "$role" != worker ] || return 0
-  reissue "$pki/apiserver" "$pki/ca" "$api_server" "$endpoint" "${former_endpoints[@]}"
+  reissue "$pki/apiserver" "$pki/ca" "$api_server" "$endpoint" "${certificate_names[@]}"
   reissue "$pki/etcd/server" "$pki/etcd/ca"
   reissue "$pki/etcd/peer" "$pki/etcd/ca"
 }

@@ -79,12 +79,12 @@ readdress_nodes() {
 }
 
 # kubeadm takes the names for the certificate from this ConfigMap when a control plane node joins, and when the settings change.
-record_former_endpoints() {
+record_certificate_names() {
   local stored=$work/stored.yaml names
   "${admin[@]}" --namespace kube-system get configmap kubeadm-config --output 'jsonpath={.data.ClusterConfiguration}' >"$stored" || return
   edit() { kubectl patch --local --filename "$stored" --type merge --patch "$1" --output "$2"; }
   names=$(edit '{}' 'jsonpath={range .apiServer.certSANs[*]}{@}{"\n"}{end}') || return
-  names=$(printf '%s\n' "$names" "${former_endpoints[@]}" | sort -u | sed -n 's/..*/"&"/p' | paste --serial --delimiters=,)
+  names=$(printf '%s\n' "$names" "${certificate_names[@]}" | sort -u | sed -n 's/..*/"&"/p' | paste --serial --delimiters=,)
   edit "{\"apiServer\": {\"certSANs\": [$names]}}" yaml | sed 's/^/  /; 1i data:\n ClusterConfiguration: |' >"$work/patch.yaml" || return
   "${admin[@]}" --namespace kube-system patch configmap kubeadm-config --type merge --patch-file "$work/patch.yaml"
 }
@@ -124,6 +124,8 @@ unmount() { for folder in "$work"/etcd-image*; do ctr --namespace k8s.io images 
 trap unmount EXIT
 moves=false
 [ "$old_cidr $old_endpoint" = "$node_cidr $endpoint" ] || moves=true
+# A member of a pool needs a certificate with its own name, even at the addresses of its source.
+[ -z "$server_name" ] || moves=true
 
 phase stop
 # Objects name the source's nodes until their controllers have noticed.
@@ -166,7 +168,7 @@ if [ "$role" = first ]; then
     wait_for 'kube-proxy did not get the new address' readdress_config_map kube-system kube-proxy
     wait_for 'Cilium did not get the new address' readdress_config_map kube-system cilium-config '"seedbed-api-server"'
     wait_for 'kubeadm-config did not get the new address' readdress_config_map kube-system kubeadm-config
-    wait_for 'kubeadm-config did not get the former addresses' record_former_endpoints
+    wait_for 'kubeadm-config did not get the former addresses' record_certificate_names
     # It may have started with the old address. A new kubelet updates its files at once.
     rest_kubelet
     for task in $(running_containers kube-proxy); do ctr --namespace k8s.io tasks kill --signal SIGKILL "$task" || true; done
