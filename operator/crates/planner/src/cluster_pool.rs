@@ -50,7 +50,7 @@ impl State {
     }
 
     /// Returns how much the pool loses by deleting the member.
-    fn worth(&self) -> u8 {
+    fn keep_priority(&self) -> u8 {
         match self {
             Self::Failed { .. } => 0,
             Self::Starting | Self::MissesNodePool(_) => 1,
@@ -69,7 +69,7 @@ pub struct Member {
     pub is_current: bool,
     /// Whether its `spec.powerState` is `Hibernated`. Otherwise, only a schedule makes it hibernate.
     pub is_told_to_hibernate: bool,
-    pub room: room::Standing,
+    pub room: room::Fit,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -157,21 +157,24 @@ impl PoolObservation {
 }
 
 pub fn decide(observed: &PoolObservation) -> Option<Effect> {
-    remove(observed).or_else(|| prepare(observed)).or_else(|| rest(observed)).or_else(|| refill(observed))
+    remove(observed)
+        .or_else(|| prepare(observed))
+        .or_else(|| balance_running(observed))
+        .or_else(|| refill(observed))
 }
 
 fn remove(observed: &PoolObservation) -> Option<Effect> {
     let delete = |member: &Member, why| Effect::DeleteMember(member.name.clone(), why);
     let useless = observed.members.iter().find_map(|member| match &member.state {
         _ if !member.is_current => Some(delete(member, Removal::Outdated)),
-        _ if member.room == room::Standing::Displaced => Some(delete(member, Removal::Displaced)),
+        _ if member.room == room::Fit::Displaced => Some(delete(member, Removal::Displaced)),
         State::Failed { since, message } if observed.replacement_time(*since) <= observed.now => {
             Some(delete(member, Removal::Failed(message.clone())))
         }
         _ => None,
     });
     useless.or_else(|| {
-        let least = observed.members.iter().rev().min_by_key(|member| member.state.worth())?;
+        let least = observed.members.iter().rev().min_by_key(|member| member.state.keep_priority())?;
         (observed.members.len() > observed.desired()).then(|| delete(least, Removal::Surplus))
     })
 }
@@ -186,7 +189,7 @@ fn prepare(observed: &PoolObservation) -> Option<Effect> {
 
 /// Keeps `running` members awake. It leaves them alone while claims wait, because neither a member that shuts down nor one that
 /// wakes can be claimed.
-fn rest(observed: &PoolObservation) -> Option<Effect> {
+fn balance_running(observed: &PoolObservation) -> Option<Effect> {
     if observed.waiting_claims > 0 {
         return None;
     }
@@ -196,13 +199,11 @@ fn rest(observed: &PoolObservation) -> Option<Effect> {
     };
     let (awake, running) = (observed.members.iter().filter(is_awake), observed.running.unwrap_or(usize::MAX));
     if awake.clone().count() > running {
-        let last = awake.rev().min_by_key(|member| member.state.worth())?;
+        let last = awake.rev().min_by_key(|member| member.state.keep_priority())?;
         return Some(Effect::HibernateMember(last.name.clone()));
     }
     let can_wake = |member: &&Member| {
-        member.is_told_to_hibernate
-            && member.state == State::Hibernated
-            && member.room == room::Standing::Fits
+        member.is_told_to_hibernate && member.state == State::Hibernated && member.room == room::Fit::Fits
     };
     let first = observed.members.iter().find(can_wake)?;
     (awake.count() < running && can_start_more(observed)).then(|| Effect::WakeMember(first.name.clone()))

@@ -1,7 +1,7 @@
 //! Fills in the observation of a pool.
 
 use kube::ResourceExt;
-use seedbed_planner::cluster_pool::room::Standing;
+use seedbed_planner::cluster_pool::room::Fit;
 use seedbed_planner::cluster_pool::{Member, NewMember, Obstacle, PoolObservation};
 use seedbed_planner::names;
 
@@ -25,7 +25,7 @@ pub async fn observe(scope: &Scope, ctx: &ControllerContext) -> Result<PoolObser
         state: member_state::of(found, source.ok(), &ctx.caches, now),
         is_current: member::is_current(found, &scope.revision),
         is_told_to_hibernate: member::is_told_to_hibernate(found),
-        room: room.standings.get(&metadata::uid(found)).copied().unwrap_or(Standing::Fits),
+        room: room.fits.get(&metadata::uid(found)).copied().unwrap_or(Fit::Fits),
     });
     let (deleting, remaining): (Vec<_>, Vec<_>) =
         scope.members().partition(|found| found.metadata.deletion_timestamp.is_some());

@@ -6,7 +6,7 @@ use kube::ResourceExt;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{DevCluster, MachineResources, MachineSize};
 use seedbed_planner::capacity::{Claim, ResourceRequest};
-use seedbed_planner::cluster_pool::room::{self, Standing, Tenant};
+use seedbed_planner::cluster_pool::room::{self, Fit, Tenant};
 use seedbed_planner::cluster_pool::source::Source;
 use seedbed_planner::placement::{self, Host, Labels, NewCluster};
 
@@ -21,9 +21,9 @@ use crate::resources::cluster::{is_hibernated, is_waking};
 use crate::resources::conditions::HasConditions;
 use crate::resources::member;
 
-pub struct Room {
+pub struct Capacity {
     /// By the UID of the member.
-    pub standings: BTreeMap<String, Standing>,
+    pub fits: BTreeMap<String, Fit>,
     /// The host of the next member, or why there is none.
     pub next_host: Result<String, String>,
 }
@@ -33,7 +33,7 @@ pub async fn observe(
     next: &str,
     waiting_claims: usize,
     ctx: &ControllerContext,
-) -> Result<Room, ReconcileError> {
+) -> Result<Capacity, ReconcileError> {
     let (all_hosts, namespace) = (ctx.caches.all_hosts(), metadata::namespace(&scope.pool));
     let mut objects = Objects::read(&ctx.caches);
     objects.update(&scope.clusters);
@@ -65,8 +65,8 @@ pub async fn observe(
             tenant.claim.request = *request;
         }
     }
-    let standings = room::admit(&mut hosts.clone(), &tenants);
-    let standings = members.into_iter().map(metadata::uid).zip(standings).collect();
+    let fits = room::admit(&mut hosts.clone(), &tenants);
+    let fits = members.into_iter().map(metadata::uid).zip(fits).collect();
     let turn = room::turn(scope.unclaimed().len(), waiting_claims);
     tenants.retain(|tenant| tenant.turn <= turn);
     room::admit(&mut hosts, &tenants);
@@ -81,7 +81,7 @@ pub async fn observe(
             hosts,
         )
     });
-    Ok(Room { standings, next_host })
+    Ok(Capacity { fits, next_host })
 }
 
 fn choose(cluster: &NewCluster<'_>, mut hosts: Vec<Host<'_>>) -> Result<String, String> {

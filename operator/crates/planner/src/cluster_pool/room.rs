@@ -18,14 +18,14 @@ pub struct Tenant<'a> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum Fit {
     Fits,
     /// It hibernates, and the host does not have the memory to wake it.
     FitsAsleep,
     Displaced,
 }
 
-/// Returns the turn of a member whose pool has so many older members.
+/// Pools take turns: the first member of each pool is admitted before the second of any.
 pub fn turn(older_members: usize, waiting_claims: usize) -> i64 {
     let signed = |number| i64::try_from(number).unwrap_or(i64::MAX);
     signed(older_members) - signed(waiting_claims)
@@ -33,7 +33,7 @@ pub fn turn(older_members: usize, waiting_claims: usize) -> i64 {
 
 /// Adds the tenants to the usage of the hosts, which has all other clusters. Of two with the same turn, the earlier in the list is first.
 /// A tenant of a host that is not Ready keeps its place.
-pub fn admit<'a>(hosts: &mut [Host<'a>], tenants: &[Tenant<'a>]) -> Vec<Standing> {
+pub fn admit<'a>(hosts: &mut [Host<'a>], tenants: &[Tenant<'a>]) -> Vec<Fit> {
     let mut order: Vec<_> = tenants.iter().enumerate().collect();
     order.sort_by_key(|(_, tenant)| tenant.turn);
     let mut admitted: Vec<_> = order
@@ -46,17 +46,17 @@ pub fn admit<'a>(hosts: &mut [Host<'a>], tenants: &[Tenant<'a>]) -> Vec<Standing
         })
         .collect();
     admitted.sort_unstable();
-    let standing = |((_, is_admitted), tenant): ((usize, bool), &Tenant<'a>)| {
+    let fit = |((_, is_admitted), tenant): ((usize, bool), &Tenant<'a>)| {
         let Claim { namespace, request } = tenant.claim;
         let can_wake = usage(hosts, tenant.host)
             .is_some_and(|usage| usage.memory_left(namespace) >= request.memory_bytes);
         match (is_admitted, tenant.holds_memory || can_wake) {
-            (false, _) => Standing::Displaced,
-            (true, true) => Standing::Fits,
-            (true, false) => Standing::FitsAsleep,
+            (false, _) => Fit::Displaced,
+            (true, true) => Fit::Fits,
+            (true, false) => Fit::FitsAsleep,
         }
     };
-    admitted.into_iter().zip(tenants).map(standing).collect()
+    admitted.into_iter().zip(tenants).map(fit).collect()
 }
 
 pub fn usage<'a, 'b>(hosts: &'b mut [Host<'a>], name: &str) -> Option<&'b mut Usage<'a>> {
@@ -67,7 +67,7 @@ pub fn usage<'a, 'b>(hosts: &'b mut [Host<'a>], name: &str) -> Option<&'b mut Us
 mod tests {
     use serde_json::json;
 
-    use super::Standing::{Displaced, Fits, FitsAsleep};
+    use super::Fit::{Displaced, Fits, FitsAsleep};
     use super::*;
     use crate::capacity::HostCapacity;
     use crate::placement::Labels;
@@ -77,7 +77,7 @@ mod tests {
     }
 
     /// Admits members of 4 bytes, each with its turn and whether it runs, to a host of 12 on which other clusters want so much.
-    fn standings(others: u64, members: &[(i64, bool)]) -> Vec<Standing> {
+    fn fits(others: u64, members: &[(i64, bool)]) -> Vec<Fit> {
         let capacity = HostCapacity {
             memory_bytes: 12,
             reserved_memory_bytes: 0,
@@ -105,31 +105,28 @@ mod tests {
     #[test]
     fn other_clusters_displace_the_youngest_members() {
         let members = [(0, true), (1, true), (2, true)];
-        assert_eq!(standings(0, &members), [Fits, Fits, Fits]);
-        assert_eq!(standings(5, &members), [Fits, Displaced, Displaced]);
+        assert_eq!(fits(0, &members), [Fits, Fits, Fits]);
+        assert_eq!(fits(5, &members), [Fits, Displaced, Displaced]);
     }
 
     #[test]
     fn cluster_that_never_fits_displaces_nobody() {
-        assert_eq!(standings(13, &[(0, true), (1, true)]), [Fits, Fits]);
+        assert_eq!(fits(13, &[(0, true), (1, true)]), [Fits, Fits]);
     }
 
     #[test]
     fn pools_take_turns() {
-        assert_eq!(
-            standings(0, &[(0, true), (1, true), (2, true), (0, true)]),
-            [Fits, Fits, Displaced, Fits]
-        );
+        assert_eq!(fits(0, &[(0, true), (1, true), (2, true), (0, true)]), [Fits, Fits, Displaced, Fits]);
     }
 
     #[test]
     fn member_for_a_waiting_claim_comes_first() {
-        assert_eq!(standings(8, &[(turn(0, 0), true), (turn(0, 1), true)]), [Displaced, Fits]);
+        assert_eq!(fits(8, &[(turn(0, 0), true), (turn(0, 1), true)]), [Displaced, Fits]);
     }
 
     #[test]
     fn hibernated_member_needs_no_memory() {
-        assert_eq!(standings(8, &[(0, false), (1, true)]), [FitsAsleep, Fits]);
-        assert_eq!(standings(4, &[(0, false), (1, true)]), [Fits, Fits]);
+        assert_eq!(fits(8, &[(0, false), (1, true)]), [FitsAsleep, Fits]);
+        assert_eq!(fits(4, &[(0, false), (1, true)]), [Fits, Fits]);
     }
 }
