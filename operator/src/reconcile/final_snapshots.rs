@@ -1,15 +1,33 @@
-//! Creates the snapshot that `deletionPolicy: Snapshot` takes before a deletion.
+//! Finds and creates the snapshot that `deletionPolicy: Snapshot` takes before a deletion.
 
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::PostParams;
 use kube::{Api, ResourceExt};
 use seedbed_crds::{ClusterSnapshot, ClusterSnapshotSpec, DevCluster, LocalReference};
+use seedbed_planner::machine::FinalSnapshot;
 use seedbed_planner::names;
+use seedbed_planner::snapshot::restore::OwnSnapshot;
 
 use crate::error::ReconcileError;
 use crate::kube_ext::metadata;
 use crate::kube_ext::response::status_code;
 use crate::reconcile::ControllerContext;
+use crate::resources::snapshot::{is_final_for, progress};
+
+/// Returns the state of the snapshot for the cluster or the machine with this UID; none once it is complete.
+pub fn awaited_by(uid: &str, cluster: &DevCluster, ctx: &ControllerContext) -> Option<FinalSnapshot> {
+    let snapshots = ctx.caches.final_snapshots(cluster);
+    let Some(own) = snapshots.iter().find(|snapshot| is_final_for(snapshot, uid)) else {
+        return Some(FinalSnapshot::Missing);
+    };
+    match progress(Some(own)) {
+        OwnSnapshot::Complete => None,
+        OwnSnapshot::Missing => Some(FinalSnapshot::Missing),
+        OwnSnapshot::Pending(message) | OwnSnapshot::Stalled(message) => {
+            Some(FinalSnapshot::Incomplete(format!("{}: {message}", own.name_any())))
+        }
+    }
+}
 
 /// Creates the snapshot. It has no owner, and none of the cluster's labels and annotations, by which Argo CD would prune it.
 /// `uids` has the cluster or the machines whose deletion waits for it.

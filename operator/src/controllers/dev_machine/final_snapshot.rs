@@ -8,7 +8,6 @@ use kube::ResourceExt;
 use kube::api::ListParams;
 use seedbed_crds::{DeletionPolicy, DevCluster, DevMachine, NodePool};
 use seedbed_planner::machine::FinalSnapshot;
-use seedbed_planner::snapshot::restore::OwnSnapshot;
 
 use super::scope::MachineScope;
 use crate::cache::live;
@@ -57,19 +56,19 @@ pub async fn observe(
         return Ok(None);
     }
     let uid = if with_cluster { metadata::uid(cluster) } else { metadata::uid(own) };
-    let found =
-        ctx.caches.final_snapshots(cluster).into_iter().find(|found| snapshot::is_final_for(found, &uid));
-    let state = match (snapshot::progress(found.as_ref()), &found) {
-        (OwnSnapshot::Complete, _) => return Ok(None),
-        (OwnSnapshot::Pending(message) | OwnSnapshot::Stalled(message), Some(found)) => {
-            FinalSnapshot::Incomplete(format!("{}: {message}", found.name_any()))
+    let Some(mut state) = final_snapshots::awaited_by(&uid, cluster, ctx) else { return Ok(None) };
+    if state == FinalSnapshot::Missing {
+        if !with_cluster && !has_lost_pool(own, &pools(cluster, ctx).await?) {
+            return Ok(None);
         }
-        _ if !with_cluster && !has_lost_pool(own, &pools(cluster, ctx).await?) => return Ok(None),
         // No object can be created there, and none would stay.
-        _ if final_snapshots::is_namespace_deleted(cluster, ctx).await? => return Ok(None),
-        _ if !with_cluster && was_just_deleted(own, now) => FinalSnapshot::Early,
-        _ => FinalSnapshot::Missing,
-    };
+        if final_snapshots::is_namespace_deleted(cluster, ctx).await? {
+            return Ok(None);
+        }
+        if !with_cluster && was_just_deleted(own, now) {
+            state = FinalSnapshot::Early;
+        }
+    }
     let disks = disks::with_data(own, &scope.host, scope.hypervisor.as_ref()).await;
     Ok((!disks.is_ok_and(|disks| disks.is_empty())).then_some(state))
 }
