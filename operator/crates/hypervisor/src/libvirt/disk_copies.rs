@@ -12,8 +12,8 @@ use crate::{CopyMethod, DISK_COPY_SUFFIX, DiskCopies, HypervisorError, PowerStat
 
 /// How long guests stay frozen at most if their disks are copied at once. Emulated ones need some seconds to answer.
 const SHORT_FREEZE: Duration = Duration::from_secs(30);
-/// How long they stay frozen at most for full copies.
-const LONG_FREEZE: Duration = Duration::from_mins(5);
+/// How long they stay frozen at most for full copies. That is enough for the default quota of a cluster at 40 MB/s.
+const LONG_FREEZE: Duration = Duration::from_hours(4);
 
 impl Session {
     pub(super) fn copy_disks(&self, machines: &[DiskCopies]) -> Result<(), HypervisorError> {

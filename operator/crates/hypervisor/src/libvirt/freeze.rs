@@ -1,5 +1,6 @@
 //! Freezes the file systems of guests, so that copies of their disks are from one moment.
 
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -8,6 +9,7 @@ use uuid::Uuid;
 use virt::domain::Domain;
 
 use super::commands::COMMAND_TIMEOUT;
+use super::locks::VolumeLock;
 use super::session::Session;
 use crate::HypervisorError;
 
@@ -17,6 +19,11 @@ const WAIT_UNTIL_FROZEN: &str =
     r#"exec timeout 18 sh -c 'until [ -e "$0/frozen" ]; do sleep 0.01; done' "$1""#;
 /// `mkdir -p` would wait for the frozen root file system.
 const THAW: &str = r#"[ -d "$1" ] || mkdir "$1"; : >"$1/thaw""#;
+const RENEW: &str = r#": >"$1/renewed""#;
+
+/// How long a guest stays frozen without hearing from the operator.
+const LEASE: Duration = Duration::from_mins(1);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A guest to freeze.
 pub(super) struct FrozenGuest<'a> {
@@ -34,12 +41,13 @@ impl Session {
         limit: Duration,
         work: impl FnOnce() -> Result<(), HypervisorError>,
     ) -> Result<(), HypervisorError> {
+        let _locks = guests.iter().map(|guest| self.lock_freeze(guest)).collect::<Result<Vec<_>, _>>()?;
         self.for_all(guests, |guest| match guest.only_disk {
             Some(_) => Ok(()),
             None => self.run_in_guest(guest.name, guest.domain, FLUSH, &[]),
         })?;
-        let (folder, seconds) =
-            (format!("/run/seedbed/freeze.{}", Uuid::new_v4()), limit.as_secs().to_string());
+        let folder = format!("/run/seedbed/freeze.{}", Uuid::new_v4());
+        let seconds = limit.min(LEASE).as_secs().to_string();
         let began = Instant::now();
         let scripts = self.in_parallel(guests, |guest| {
             let arguments = [&folder, &seconds, guest.only_disk.unwrap_or_default()];
@@ -58,7 +66,7 @@ impl Session {
                     self.run_in_guest(guest.name, guest.domain, WAIT_UNTIL_FROZEN, &[&folder])
                 })
             })
-            .and_then(|()| work());
+            .and_then(|()| self.while_renewing(guests, &folder, began + limit, work));
         let thawed = self.for_all(&started, |(name, domain, pid)| {
             self.run_in_guest(name, domain, THAW, &[&folder])?;
             self.wait_in_guest(name, domain, *pid, Instant::now() + COMMAND_TIMEOUT).map(drop)
@@ -70,6 +78,45 @@ impl Session {
         );
         // The script knows best why a guest did not freeze.
         thawed.and(done)
+    }
+
+    /// A copy goes on after its call has timed out. Another freeze would end it, and two slow copies would end each other for ever.
+    fn lock_freeze(&self, guest: &FrozenGuest<'_>) -> Result<VolumeLock, HypervisorError> {
+        let name = guest.name;
+        self.volume_locks.try_lock(&format!("{name}/freeze")).ok_or_else(|| HypervisorError::Busy {
+            operation: format!("freeze domain {name}"),
+            message: "another snapshot is still copying its disks".to_owned(),
+        })
+    }
+
+    /// Runs `work`, and keeps the guests frozen meanwhile, but not beyond the deadline.
+    fn while_renewing(
+        &self,
+        guests: &[FrozenGuest<'_>],
+        folder: &str,
+        deadline: Instant,
+        work: impl FnOnce() -> Result<(), HypervisorError>,
+    ) -> Result<(), HypervisorError> {
+        let (working, ended) = mpsc::channel::<()>();
+        let renew = move || {
+            while ended.recv_timeout(RENEWAL_INTERVAL) == Err(RecvTimeoutError::Timeout)
+                && Instant::now() + LEASE < deadline
+            {
+                let result = self
+                    .for_all(guests, |guest| self.run_in_guest(guest.name, guest.domain, RENEW, &[folder]));
+                if let Err(error) = result {
+                    tracing::warn!(%error, "failed to keep a guest frozen");
+                }
+            }
+        };
+        thread::scope(|scope| {
+            thread::Builder::new()
+                .spawn_scoped(scope, renew)
+                .map_err(|error| self.operation_failed(error.to_string()))?;
+            let result = work();
+            drop(working);
+            result
+        })
     }
 
     /// Runs `work` for all items at the same time, and returns the first error after all have ended.

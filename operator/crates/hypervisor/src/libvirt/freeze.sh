@@ -1,7 +1,7 @@
 #!/bin/sh
-# Freezes the file systems on the guest's disks until the file thaw exists in the folder $1, and fails after $2 seconds. Because the guest
-# runs the script, the machine does not stay frozen if the operator dies. If $3 is the serial of an attached volume, only its file system
-# is frozen.
+# Freezes the file systems on the guest's disks until the file thaw exists in the folder $1. It fails if the operator has not created the
+# file renewed there for $2 seconds, so the machine does not stay frozen if the operator dies. If $3 is the serial of an attached volume,
+# only its file system is frozen.
 set -u
 folder=$1 deadline=$(($(date +%s) + $2))
 [ -d /run/seedbed ] || mkdir /run/seedbed
@@ -37,8 +37,12 @@ while read -r device escaped; do
 done <"$folder/found"
 : >"$folder/frozen"
 until [ -e "$folder/thaw" ]; do
+  if [ -e "$folder/renewed" ]; then
+    rm "$folder/renewed"
+    deadline=$(($(date +%s) + $2))
+  fi
   if [ -e "$folder/abandoned" ] || [ "$(date +%s)" -ge "$deadline" ]; then
-    echo "the disks were not copied within $2 s" >&2
+    echo "the disks were not copied in time" >&2
     exit 1
   fi
   sleep 0.03
