@@ -414,6 +414,23 @@ pub struct HypervisorHostStatus {
     /// The orphaned resources on the host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub orphans: Vec<OrphanedResource>,
+    /// The volumes and volume snapshots of `seedbed-csi` that clusters with `deletionPolicy: Retain` have left on the host.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub retained_volumes: Vec<RetainedVolume>,
+}
+
+/// A volume or a volume snapshot of a deleted cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RetainedVolume {
+    /// Its name in libvirt's storage pool.
+    pub name: String,
+    /// The namespace and name of the deleted `DevCluster`, such as `default/dev`.
+    pub cluster: String,
+    /// The handle that it has in that cluster.
+    pub handle: String,
+    /// Its size in bytes.
+    pub bytes: u64,
 }
 
 /// The resources of a host.

@@ -82,8 +82,8 @@ pub use hibernation::{
 };
 pub use hypervisor_host::{
     ClusterImage, DomainType, HostResources, HypervisorHost, HypervisorHostSpec, HypervisorHostStatus,
-    LibvirtHost, LocalRegistryHosting, MAX_IMAGES, OrphanPolicy, OrphanedResource, RoutedNetworks,
-    SimulatedDurations, SimulatedHost,
+    LibvirtHost, LocalRegistryHosting, MAX_IMAGES, OrphanPolicy, OrphanedResource, RetainedVolume,
+    RoutedNetworks, SimulatedDurations, SimulatedHost,
 };
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSON, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,

@@ -163,6 +163,9 @@ impl Parts {
         };
         let data = match cluster.spec.deletion_policy {
             DeletionPolicy::Delete => "The data in its volumes will be lost".to_owned(),
+            DeletionPolicy::Retain if cluster.status.as_ref().is_some_and(|status| !status.volumes.is_empty()) => {
+                "Its machines keep running, but a pod that moves or a node that restarts will not get its volumes of seedbed-csi again".to_owned()
+            }
             DeletionPolicy::Retain => "Its machines keep running".to_owned(),
             DeletionPolicy::Snapshot => {
                 format!(

@@ -6,6 +6,7 @@ mod inventory_tracker;
 mod node_route;
 mod observe;
 mod orphans;
+mod retained_volumes;
 mod status;
 mod watches;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use seedbed_crds::OrphanedResource;
-use seedbed_hypervisor::{Inventory, Owner};
+use seedbed_hypervisor::{Inventory, NetworkInfo, Owner};
 use seedbed_planner::{names, volumes};
 
 /// Kinds of orphaned resources.
@@ -39,11 +39,7 @@ pub fn created_resources<'a>(inventory: &'a Inventory, seed_uid: &str) -> Vec<Cr
     // The network says whose the volumes of a cluster are. A retained cluster has one without an owner.
     resources.extend(inventory.volumes.iter().filter_map(|volume| {
         let id = volumes::cluster_of_volume(&volume.name)?;
-        let network = inventory
-            .networks
-            .iter()
-            .find(|network| network.bridge.as_ref().is_some_and(|bridge| bridge.ends_with(id)));
-        let owner_uid = match network {
+        let owner_uid = match network_of(id, inventory) {
             Some(network) => network.owner.as_ref().filter(is_ours)?.cluster_uid.as_str(),
             None => Some(id).filter(|_| !is_shared)?,
         };
@@ -54,6 +50,14 @@ pub fn created_resources<'a>(inventory: &'a Inventory, seed_uid: &str) -> Vec<Cr
         resources.extend(volumes.map(|(name, owner_uid)| CreatedResource { kind: VOLUME, name, owner_uid }));
     }
     resources
+}
+
+/// Returns the network of the cluster that has this ID in the names of its volumes.
+pub fn network_of<'a>(cluster_id: &str, inventory: &'a Inventory) -> Option<&'a NetworkInfo> {
+    inventory
+        .networks
+        .iter()
+        .find(|network| network.bridge.as_ref().is_some_and(|bridge| bridge.ends_with(cluster_id)))
 }
 
 /// Returns true if the pool contains volumes of another seed cluster. Volumes have no metadata, so a volume
@@ -118,7 +122,7 @@ fn volumes_without_domain(inventory: &Inventory) -> impl Iterator<Item = (&str, 
 
 #[cfg(test)]
 pub mod tests {
-    use seedbed_hypervisor::{DomainInfo, NetworkInfo, PowerState, VolumeInfo};
+    use seedbed_hypervisor::{DomainInfo, PowerState, VolumeInfo};
 
     use super::*;
 

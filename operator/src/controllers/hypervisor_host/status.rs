@@ -9,7 +9,7 @@ use seedbed_crds::{HostResources, HypervisorHost, HypervisorHostStatus, quantity
 use seedbed_hypervisor::{HostInfo, HypervisorError, Inventory};
 use seedbed_planner::conditions::{self, ConditionUpdate, ReadySummary, Status};
 
-use super::orphans;
+use super::{orphans, retained_volumes};
 use crate::reconcile::ControllerContext;
 use crate::resources::machine;
 
@@ -35,6 +35,7 @@ pub fn build(
         machines: Some(count(count_managed_domains(inventory, owners))),
         orphan_count: Some(count(orphans.len())),
         orphans,
+        retained_volumes: retained_volumes::find(inventory),
         ..base
     }
 }

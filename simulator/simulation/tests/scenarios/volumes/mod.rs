@@ -126,13 +126,16 @@ async fn volumes_leave_less_room_for_machines() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn volumes_of_a_retained_cluster_are_no_orphans() {
+async fn volumes_of_a_retained_cluster_are_listed_and_no_orphans() {
     let (env, _operator) = with_volume().await;
     env.patch_spec("HypervisorHost", "local", &json!({"orphanPolicy": "Delete"})).unwrap();
     env.patch_spec("DevCluster", "demo", &json!({"deletionPolicy": "Retain"})).unwrap();
     env.delete("DevCluster", "demo").unwrap();
     sleep(Duration::from_hours(3)).await;
     assert_eq!((env.list("DevCluster").len(), on_host(&env).len(), orphans(&env).as_str()), (0, 1, "null"));
+    let listed = env.get("HypervisorHost", "local").unwrap()["status"]["retainedVolumes"][0].clone();
+    assert_eq!(listed["cluster"], "default/demo");
+    assert_eq!(listed["handle"], on_host(&env)[0]);
 }
 
 #[tokio::test(start_paused = true)]
