@@ -18,8 +18,17 @@ pub fn is_ready(node: &Node) -> bool {
 
 /// Returns true if a user has declared that the node is down.
 pub fn is_out_of_service(node: &Node) -> bool {
+    has_taint(node, "node.kubernetes.io/out-of-service")
+}
+
+/// kubeadm gives the taint the name of the label.
+pub fn has_control_plane_taint(node: &Node) -> bool {
+    has_taint(node, CONTROL_PLANE_LABEL)
+}
+
+fn has_taint(node: &Node, key: &str) -> bool {
     let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
-    taints.any(|taint| taint.key == "node.kubernetes.io/out-of-service")
+    taints.any(|taint| taint.key == key)
 }
 
 /// Returns when the kubelet last reported the node. Nodes from the cache do not have this time.

@@ -37,6 +37,9 @@ pub(super) async fn local_volumes(client: &Client) -> Result<LocalVolumes, kube:
             found.provisioned_on.extend(volume.nodes);
         }
     }
+    for volume in &volumes {
+        found.zones.extend(seedbed_workloads::required_values(volume, seedbed_planner::zones::LABEL));
+    }
     Ok(found)
 }
 

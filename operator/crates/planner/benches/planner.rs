@@ -93,6 +93,7 @@ fn pools(c: &mut Criterion) {
         let machines: Vec<PoolMachine> = (0..count)
             .map(|index| PoolMachine {
                 zone: None,
+                zone_has_volumes: false,
                 name: format!("demo-workers-{index}"),
                 index: Some(index),
                 up_to_date: index % 2 == 0,

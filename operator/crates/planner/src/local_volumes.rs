@@ -17,6 +17,8 @@ pub struct LocalVolumes {
     pub claims: BTreeMap<String, BTreeSet<String>>,
     /// The nodes on which a driver created one of the volumes.
     pub provisioned_on: BTreeSet<String>,
+    /// The zones of the volumes that any node of their zone can use.
+    pub zones: BTreeSet<String>,
 }
 
 /// Returns why the machine must not be deleted, or `None` if it can be. `field` names the policy for the user.

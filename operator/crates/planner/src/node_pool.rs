@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use seedbed_crds::IntOrPercent;
 
+use crate::zones::Spread;
+
 crate::effect::effects! {
     #[derive(Copy)]
     pub enum Effect of "NodePool" {
@@ -27,6 +29,8 @@ pub struct PoolMachine {
     /// The index in the machine's name, or `None` if the name does not start with the pool's.
     pub index: Option<u32>,
     pub zone: Option<String>,
+    /// Whether its zone has volumes that need a machine of this pool.
+    pub zone_has_volumes: bool,
     /// Whether the machine can get the current template without being replaced.
     pub up_to_date: bool,
     /// Whether the machine must not be deleted, because it holds volumes or might do so.
@@ -114,17 +118,26 @@ pub struct PoolPlan {
 impl PoolPlan {
     /// Chooses the zones of the machines to create.
     #[must_use]
-    pub fn spread(mut self, zones: &[String], machines: &[PoolMachine]) -> Self {
+    pub fn spread(
+        mut self,
+        replicas: u32,
+        zones: &[String],
+        with_volumes: BTreeSet<String>,
+        machines: &[PoolMachine],
+    ) -> Self {
         let zones_of = |stays: bool| -> Vec<&str> {
             let is_meant = |m: &&PoolMachine| {
                 stays == (m.deletion == DeletionProgress::NotStarted && (m.up_to_date || m.protected))
             };
             machines.iter().filter(is_meant).filter_map(|m| m.zone.as_deref()).collect()
         };
-        let (mut staying, leaving) = (zones_of(true), zones_of(false));
-        for _ in &self.create {
-            let zone = crate::zones::choose(zones, &staying, &leaving);
-            staying.extend(zone);
+        let mut spread = Spread { staying: zones_of(true), leaving: zones_of(false), with_volumes };
+        for created in 0..self.create.len() {
+            // A machine above `replicas` takes the place of one that leaves, whose own zone may need it.
+            let is_surge = machines.len() + created >= replicas as usize;
+            let stranded = if is_surge { None } else { spread.stranded(zones) };
+            let zone = stranded.or_else(|| spread.choose(zones));
+            spread.staying.extend(zone);
             self.zones.extend(zone.map(str::to_owned));
         }
         self
@@ -198,13 +211,14 @@ pub fn decide(
     PoolPlan { create, zones: Vec::new(), delete, resize, kept, blocked_by_upgrade: None }
 }
 
-/// Orders machines for their deletion: first those whose zone keeps the most other machines, and then by the highest index.
+/// Orders machines for their deletion: first those whose zone keeps the most other machines, then those whose zone has no volumes,
+/// and then by the highest index.
 fn expendability(machine: &PoolMachine, all: &[&PoolMachine]) -> impl Ord + use<> {
     let order = |m: &PoolMachine| (!m.up_to_date, m.index);
     let outlasts = |other: &&&PoolMachine| {
         other.zone.is_some() && other.zone == machine.zone && order(other) < order(machine)
     };
-    std::cmp::Reverse((all.iter().filter(outlasts).count(), machine.index))
+    std::cmp::Reverse((all.iter().filter(outlasts).count(), !machine.zone_has_volumes, machine.index))
 }
 
 /// Returns the machines that get the pool's size now. A restart has no surge, so at least one machine has to be unavailable. A
@@ -236,6 +250,7 @@ mod tests {
             name: format!("w-{index}"),
             index: Some(index),
             zone: None,
+            zone_has_volumes: false,
             up_to_date,
             protected: false,
             size: Size::Current,
@@ -261,7 +276,10 @@ mod tests {
     #[test]
     fn scaling_keeps_zones_balanced() {
         let (zones, machines) = (["a", "b", "c"].map(String::from), in_zones("aab", true));
-        assert_eq!(decide(6, SURGE_ONE, &machines).spread(&zones, &machines).zones, ["c", "b", "c"]);
+        assert_eq!(
+            decide(6, SURGE_ONE, &machines).spread(6, &zones, BTreeSet::new(), &machines).zones,
+            ["c", "b", "c"]
+        );
         assert_eq!(decide(2, SURGE_ONE, &machines).delete, ["w-1"]);
     }
 
@@ -269,7 +287,7 @@ mod tests {
     fn rollout_leaves_no_zone_without_a_node() {
         let (zones, mut machines) = (["a", "b", "c"].map(String::from), in_zones("bc", false));
         for _ in 0..4 {
-            let plan = decide(2, SURGE_ONE, &machines).spread(&zones, &machines);
+            let plan = decide(2, SURGE_ONE, &machines).spread(2, &zones, BTreeSet::new(), &machines);
             machines.retain(|m| !plan.delete.contains(&m.name));
             machines.extend(
                 plan.create

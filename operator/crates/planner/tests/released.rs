@@ -140,6 +140,7 @@ fn attached_volume_and_its_snapshot_need_no_change() {
     let [volume, snapshot] = cluster.status.unwrap().volumes.try_into().unwrap();
     let machine = Machine {
         node: volume.nodes[0].clone(),
+        zone: cluster.spec.control_plane.zones.first().cloned(),
         is_running: true,
         attached: [(Handle::parse(&volume.handle).unwrap(), volume.bytes)].into(),
         ..Machine::default()

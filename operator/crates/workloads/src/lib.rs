@@ -20,7 +20,7 @@ use std::fmt;
 pub use essentials::essentials;
 pub use inventory::{Inventory, LISTS};
 pub use releases::{ReleaseWorkload, unready};
-pub use volumes::{LocalVolume, is_bound, local_volumes, needs_pods};
+pub use volumes::{LocalVolume, is_bound, local_volumes, needs_pods, required_values};
 
 /// An object that nothing acts on.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

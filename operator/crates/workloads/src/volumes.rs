@@ -43,6 +43,17 @@ pub fn local_volumes(volumes: &[Value], nodes: &[Value], pods: &[Value]) -> Vec<
     volumes.iter().filter(|volume| is_bound(volume)).filter_map(local).collect()
 }
 
+/// Returns the values of a node label, such as that of the zone, to which the volume's affinity restricts its pods.
+pub fn required_values(volume: &Value, label: &str) -> BTreeSet<String> {
+    terms(volume)
+        .iter()
+        .flat_map(|term| list(&term["matchExpressions"]))
+        .filter(|requirement| requirement["operator"] == "In" && requirement["key"] == label)
+        .flat_map(|requirement| list(&requirement["values"]))
+        .map(|value| text(value).to_owned())
+        .collect()
+}
+
 /// Bound volumes none of whose nodes exists.
 pub(crate) fn volumes_without_node(inventory: &Inventory) -> Vec<Finding> {
     let nodes: Vec<&Value> = inventory.all("Node").map(|node| node.value).collect();

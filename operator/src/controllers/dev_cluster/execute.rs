@@ -195,13 +195,17 @@ async fn create_control_plane(
             .filter_map(|m| m.spec.zone.as_deref())
             .collect()
     };
+    let spread = zones::Spread {
+        staying: zones_of(false),
+        leaving: zones_of(true),
+        with_volumes: scope.volumes.known().map(|volumes| volumes.zones.clone()).unwrap_or_default(),
+    };
     let spec = DevMachineSpec {
         cluster_ref: LocalReference { name: metadata::name(cluster) },
         pool_ref: None,
         host_ref: host_ref(cluster),
         role: MachineRole::ControlPlane,
-        zone: zones::choose(&cluster.spec.control_plane.zones, &zones_of(false), &zones_of(true))
-            .map(str::to_owned),
+        zone: spread.choose(&cluster.spec.control_plane.zones).map(str::to_owned),
         version: version.to_owned(),
         release_ref: ctx.caches.release_ref(cluster, version),
         source: None,

@@ -1,5 +1,7 @@
 //! Observes the machines of a pool, and asks the planner which ones the pool needs.
 
+use std::collections::BTreeSet;
+
 use kube::ResourceExt;
 use seedbed_crds::DevCluster;
 use seedbed_crds::conditions::{Reason, condition};
@@ -28,6 +30,7 @@ impl Reconciler {
         let rollout = Rollout::resolve(&strategy.max_surge, &strategy.max_unavailable, replicas);
         let active_upgrade = ctx.caches.active_upgrade(cluster);
         let (name, now) = (metadata::name(pool), ctx.clock.elapsed());
+        let with_volumes = zones_with_volumes(scope, cluster, ctx);
         let machines: Vec<PoolMachine> = scope
             .machines
             .iter()
@@ -35,6 +38,7 @@ impl Reconciler {
                 name: m.name_any(),
                 index: names::machine_index(&m.name_any(), &name),
                 zone: m.spec.zone.clone(),
+                zone_has_volumes: m.spec.zone.as_ref().is_some_and(|zone| with_volumes.contains(zone)),
                 // No machine is replaced during an upgrade.
                 up_to_date: active_upgrade.is_some() || scope.is_up_to_date(cluster, m),
                 protected: scope.protection(m).is_some(),
@@ -65,8 +69,24 @@ impl Reconciler {
             plan.create.clear();
             plan.resize.clear();
         }
-        Ok(plan.spread(&pool.spec.zones, &machines))
+        Ok(plan.spread(replicas, &pool.spec.zones, with_volumes, &machines))
     }
+}
+
+/// Returns the zones that have volumes, and no worker of another pool.
+fn zones_with_volumes(scope: &PoolScope, cluster: &DevCluster, ctx: &ControllerContext) -> BTreeSet<String> {
+    let Some(volumes) = scope.volumes.known() else { return BTreeSet::new() };
+    let mut zones = volumes.zones.clone();
+    for machine in ctx.caches.machines_of_cluster(cluster) {
+        let has_other_pool = machine.spec.pool_ref.is_some_and(|pool| pool.name != scope.pool.name_any());
+        if has_other_pool
+            && machine.metadata.deletion_timestamp.is_none()
+            && let Some(zone) = &machine.spec.zone
+        {
+            zones.remove(zone);
+        }
+    }
+    zones
 }
 
 /// Returns the pool's cluster, or the summary for the status if the pool cannot have machines in it.

@@ -103,6 +103,10 @@ async fn observe_machine(machine: &DevMachine, scope: &Scope) -> Result<Machine,
         node: machine.node_name().to_owned(),
         zone: machine.spec.zone.as_ref().or(zone_label).cloned(),
         is_worker: machine.spec.role == MachineRole::Worker,
+        has_control_plane_taint: node
+            .known()
+            .and_then(Option::as_ref)
+            .is_some_and(nodes::has_control_plane_taint),
         is_running: domain.as_ref().is_some_and(|domain| domain.power == PowerState::Running),
         is_node_down,
         lacks_controller: domain.as_ref().is_some_and(|domain| domain.lacks_volume_controller),

@@ -21,7 +21,7 @@ pub(super) fn decide(observed: &VolumeObservation) -> Vec<Step> {
             steps.extend(plan.detach_if_unwanted(handle, machine));
         }
     }
-    for attachment in &observed.objects.attachments {
+    for attachment in observed.objects.attachments() {
         let next =
             if attachment.target.is_deleting { Ok(plan.finish(attachment)) } else { plan.attach(attachment) };
         steps.extend(Step::new(Some(&attachment.target), "FailedAttachVolume", next));
@@ -43,7 +43,7 @@ struct Plan<'a> {
 impl<'a> Plan<'a> {
     fn new(observed: &'a VolumeObservation) -> Self {
         let mut by_device: BTreeMap<&Handle, Vec<&Attachment>> = BTreeMap::new();
-        for attachment in &observed.objects.attachments {
+        for attachment in observed.objects.attachments() {
             if let Some(handle) = device_of(attachment, observed) {
                 by_device.entry(handle).or_default().push(attachment);
             }

@@ -54,6 +54,8 @@ pub struct Machine {
     pub node: String,
     pub zone: Option<String>,
     pub is_worker: bool,
+    /// Whether its node has the taint that keeps ordinary pods from the control plane.
+    pub has_control_plane_taint: bool,
     pub is_running: bool,
     /// Whether its node is deleted, not Ready or out of service. Kubernetes detaches volumes from such a node without its kubelet.
     pub is_node_down: bool,

@@ -9,6 +9,7 @@ use super::patch::{Change, Patch};
 use super::share::ShareServer;
 use super::size;
 use super::step::{Effect, Next, Step};
+use crate::zones;
 
 pub(super) fn decide(volume: &Volume, observed: &VolumeObservation, capacity: &mut Capacity) -> Option<Step> {
     let target = &volume.target;
@@ -24,7 +25,30 @@ pub(super) fn decide(volume: &Volume, observed: &VolumeObservation, capacity: &m
     if let Some(step) = Step::new(Some(&claim.target), "VolumeFailed", serve(volume, observed)) {
         return Some(step);
     }
-    Step::new(Some(&claim.target), "VolumeResizeFailed", expand(volume, claim, observed, capacity))
+    if let Some(step) =
+        Step::new(Some(&claim.target), "VolumeResizeFailed", expand(volume, claim, observed, capacity))
+    {
+        return Some(step);
+    }
+    Step::new(Some(&claim.target), "VolumeFailed", check_zone(volume, observed))
+}
+
+/// Reports a volume whose pods stay Pending, because its zone has lost its last node.
+fn check_zone(volume: &Volume, observed: &VolumeObservation) -> Next {
+    let attachments = observed.objects.attachments_of(volume);
+    let mut in_zone =
+        observed.machines.iter().filter(|machine| zones::allows(&volume.zones, machine.zone.as_ref()));
+    let has_node = in_zone.any(|machine| {
+        !machine.has_control_plane_taint
+            || attachments.iter().any(|attachment| attachment.node == machine.node)
+    });
+    if volume.zones.is_empty() || has_node {
+        return Ok(None);
+    }
+    Err(format!(
+        "its volume is in zone {}, which has no worker node: list the zone in spec.zones of a NodePool, and scale that pool up",
+        volume.zones.join(", ")
+    ))
 }
 
 /// Deletes what is no longer wanted of a volume without a claim.
@@ -33,9 +57,7 @@ pub(super) fn decide(volume: &Volume, observed: &VolumeObservation, capacity: &m
 fn reclaim(volume: &Volume, observed: &VolumeObservation) -> Option<Effect> {
     let target = &volume.target;
     let objects = &observed.objects;
-    if volume.phase == Phase::Bound
-        || objects.attachments.iter().any(|attachment| attachment.volume_name == target.name)
-    {
+    if volume.phase == Phase::Bound || !objects.attachments_of(volume).is_empty() {
         return None;
     }
     if !target.is_deleting {
@@ -67,7 +89,7 @@ fn handle_if_last<'a>(volume: &'a Volume, objects: &Objects) -> Option<&'a Handl
 fn is_in_use(handle: &Handle, observed: &VolumeObservation) -> bool {
     let objects = &observed.objects;
     let mut requested =
-        objects.attachments.iter().filter_map(|attachment| objects.volumes.get(&attachment.volume_name));
+        objects.attachments().filter_map(|attachment| objects.volumes.get(&attachment.volume_name));
     observed.holders(handle).next().is_some()
         || requested.any(|volume| volume.handle.as_ref() == Some(handle))
 }
@@ -96,11 +118,8 @@ fn serve(volume: &Volume, observed: &VolumeObservation) -> Next {
 
 /// Returns true if a node mounts the volume over NFS, or if the next one will.
 fn is_served(volume: &Volume, observed: &VolumeObservation) -> bool {
-    let mut attachments = observed.objects.attachments.iter();
-    observed.needs_server(volume)
-        || attachments.any(|attachment| {
-            attachment.recorded_server.is_some() && attachment.volume_name == volume.target.name
-        })
+    let attachments = observed.objects.attachments_of(volume);
+    observed.needs_server(volume) || attachments.iter().any(|attachment| attachment.recorded_server.is_some())
 }
 
 fn delete_server(deployment: &Target) -> Option<Effect> {

@@ -4,6 +4,7 @@ mod capacity;
 pub mod child;
 mod random_runs;
 mod slow_copies;
+mod zones;
 
 use std::time::Duration;
 

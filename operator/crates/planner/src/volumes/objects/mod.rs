@@ -31,7 +31,8 @@ pub struct Objects {
     pub(super) claims: Vec<Claim>,
     /// By name.
     pub(super) volumes: BTreeMap<String, Volume>,
-    pub(super) attachments: Vec<Attachment>,
+    /// By the name of the `PersistentVolume`.
+    attachments: BTreeMap<String, Vec<Attachment>>,
     pub(super) snapshots: Vec<Target>,
     pub(super) contents: Vec<Content>,
     /// The cluster IP of each volume's NFS server.
@@ -59,7 +60,8 @@ impl Objects {
 
     pub fn add_attachment(&mut self, attachment: VolumeAttachment) {
         if attachment.spec.attacher == DRIVER {
-            self.attachments.push(Attachment::read(attachment));
+            let attachment = Attachment::read(attachment);
+            self.attachments.entry(attachment.volume_name.clone()).or_default().push(attachment);
         }
     }
 
@@ -97,6 +99,14 @@ impl Objects {
             .values()
             .filter(|volume| !volume.is_of_server && volume.handle.as_ref() == Some(handle))
             .collect()
+    }
+
+    pub(super) fn attachments(&self) -> impl Iterator<Item = &Attachment> {
+        self.attachments.values().flatten()
+    }
+
+    pub(super) fn attachments_of(&self, volume: &Volume) -> &[Attachment] {
+        self.attachments.get(&volume.target.name).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the claim that is bound to the volume.
