@@ -113,14 +113,7 @@ fn create_on_host(
 
 /// Chooses the zone of a volume that does not wait for its pod: one with worker nodes if possible, and with the fewest volumes.
 fn choose_zone(class: &Class, observed: &VolumeObservation) -> Result<Option<String>, String> {
-    let volumes_in_zone = |machine: &Machine| {
-        observed
-            .objects
-            .volumes
-            .values()
-            .filter(|volume| volume.zones.first() == machine.zone.as_ref())
-            .count()
-    };
+    let volumes_in_zone = |machine: &Machine| observed.objects.count_volumes_in(machine.zone.as_deref());
     let allowed =
         observed.machines.iter().filter(|machine| zones::allows(&class.zones, machine.zone.as_ref()));
     match allowed.min_by_key(|machine| (!machine.is_worker, volumes_in_zone(machine))) {

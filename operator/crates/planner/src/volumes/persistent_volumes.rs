@@ -88,10 +88,8 @@ fn handle_if_last<'a>(volume: &'a Volume, objects: &Objects) -> Option<&'a Handl
 /// Returns true if a machine has the volume, or if an attachment such as that of its NFS server asks for it.
 fn is_in_use(handle: &Handle, observed: &VolumeObservation) -> bool {
     let objects = &observed.objects;
-    let mut requested =
-        objects.attachments().filter_map(|attachment| objects.volumes.get(&attachment.volume_name));
     observed.holders(handle).next().is_some()
-        || requested.any(|volume| volume.handle.as_ref() == Some(handle))
+        || objects.all_volumes_of(handle).any(|volume| !objects.attachments_of(volume).is_empty())
 }
 
 /// Reports a volume that is missing, and runs its NFS server exactly as long as it needs one.

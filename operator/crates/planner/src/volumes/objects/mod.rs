@@ -29,8 +29,12 @@ use super::snapshot_api::{VolumeSnapshot, VolumeSnapshotContent};
 pub struct Objects {
     pub(super) classes: BTreeMap<String, Class>,
     pub(super) claims: Vec<Claim>,
+    /// The position of each claim, by its UID.
+    claim_positions: BTreeMap<String, usize>,
     /// By name.
     pub(super) volumes: BTreeMap<String, Volume>,
+    volume_names: BTreeMap<Handle, Vec<String>>,
+    volumes_per_zone: BTreeMap<String, usize>,
     /// By the name of the `PersistentVolume`.
     attachments: BTreeMap<String, Vec<Attachment>>,
     pub(super) snapshots: Vec<Target>,
@@ -49,13 +53,19 @@ impl Objects {
     }
 
     pub fn add_claim(&mut self, claim: PersistentVolumeClaim) {
-        self.claims.push(Claim::read(claim));
+        let claim = Claim::read(claim);
+        self.claim_positions.insert(claim.target.uid.clone(), self.claims.len());
+        self.claims.push(claim);
     }
 
     pub fn add_volume(&mut self, volume: PersistentVolume) {
-        if let Some(volume) = Volume::read(volume) {
-            self.volumes.insert(volume.target.name.clone(), volume);
+        let Some(volume) = Volume::read(volume) else { return };
+        if let Some(handle) = &volume.handle {
+            self.volume_names.entry(handle.clone()).or_default().push(volume.target.name.clone());
         }
+        let zone = volume.zones.first().cloned().unwrap_or_default();
+        *self.volumes_per_zone.entry(zone).or_default() += 1;
+        self.volumes.insert(volume.target.name.clone(), volume);
     }
 
     pub fn add_attachment(&mut self, attachment: VolumeAttachment) {
@@ -95,10 +105,16 @@ impl Objects {
 
     /// Returns the `PersistentVolumes` with this handle, without that of an NFS server. A user can create several.
     pub(super) fn volumes_of(&self, handle: &Handle) -> Vec<&Volume> {
-        self.volumes
-            .values()
-            .filter(|volume| !volume.is_of_server && volume.handle.as_ref() == Some(handle))
-            .collect()
+        self.all_volumes_of(handle).filter(|volume| !volume.is_of_server).collect()
+    }
+
+    pub(super) fn all_volumes_of(&self, handle: &Handle) -> impl Iterator<Item = &Volume> + use<'_> {
+        let names = self.volume_names.get(handle).into_iter().flatten();
+        names.filter_map(|name| self.volumes.get(name))
+    }
+
+    pub(super) fn count_volumes_in(&self, zone: Option<&str>) -> usize {
+        self.volumes_per_zone.get(zone.unwrap_or_default()).copied().unwrap_or(0)
     }
 
     pub(super) fn attachments(&self) -> impl Iterator<Item = &Attachment> {
@@ -111,7 +127,8 @@ impl Objects {
 
     /// Returns the claim that is bound to the volume.
     pub(super) fn claim_of(&self, volume: &Volume) -> Option<&Claim> {
-        self.claims.iter().find(|claim| are_bound(claim, volume))
+        let position = self.claim_positions.get(volume.claim_uid.as_ref()?)?;
+        self.claims.get(*position).filter(|claim| are_bound(claim, volume))
     }
 
     /// Returns the volume that is bound to the claim.
