@@ -36,6 +36,7 @@ pub async fn run(
         ctx: ctx.clone(),
         published: TtlCache::default(),
         failures: TtlCache::default(),
+        last_changes: TtlCache::default(),
     });
     run_controller(watches::controller(ctx, watches), "volumes", ctx.clone(), shutdown, move |cluster| {
         let reconciler = reconciler.clone();
@@ -65,6 +66,8 @@ struct Reconciler {
     published: TtlCache<()>,
     /// Each effect has its own backoff. Otherwise, one that times out would delay every step of all other volumes.
     failures: TtlCache<Failure>,
+    /// When the report about each cluster has last changed.
+    last_changes: TtlCache<Duration>,
 }
 
 impl Reconciler {
@@ -76,8 +79,7 @@ impl Reconciler {
         for step in volumes::decide(&observed) {
             let outcome = match step.action.clone() {
                 Ok(effect) => self.attempt(effect, &scope).await,
-                // No watch reports that the host has room again.
-                Err(message) => Outcome::Problem { message, retry_after: RETRY_INTERVAL },
+                Err(message) => Outcome::Problem { message, retry_after: RESYNC_INTERVAL },
             };
             match outcome {
                 Outcome::Progress => delay = Duration::ZERO,
@@ -88,8 +90,21 @@ impl Reconciler {
                 }
             }
         }
+        let has_problems = !problems.is_empty();
         self.report(&scope.cluster, &observed, problems);
+        if has_problems {
+            delay = delay.min(self.backoff(&scope.cluster));
+        }
         Ok(Action::requeue(delay))
+    }
+
+    /// Watches report almost everything that solves a problem. For the rest, the pause doubles while nothing changes.
+    fn backoff(&self, cluster: &DevCluster) -> Duration {
+        let now = self.ctx.clock.elapsed();
+        match self.last_changes.get(&metadata::uid(cluster), now) {
+            Some(changed) => now.saturating_sub(changed).max(RETRY_INTERVAL),
+            None => RESYNC_INTERVAL,
+        }
     }
 
     async fn execute(&self, effect: Effect, scope: &Scope) -> Result<(), ReconcileError> {
@@ -149,6 +164,7 @@ impl Reconciler {
         let has_changed = ctx.volume_reports.get(&uid, now).as_ref() != Some(&report);
         ctx.volume_reports.insert(&uid, report, now);
         if has_changed {
+            self.last_changes.insert(&uid, now, now);
             ctx.host_changes.send(cluster_owner(cluster));
         }
     }

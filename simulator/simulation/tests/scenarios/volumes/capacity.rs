@@ -73,3 +73,19 @@ async fn unclaimed_member_gives_way_to_the_volumes_of_a_clone() {
     until(&env, "the clone", async |env| is_ready(env, "DevCluster", "try")).await;
     assert_eq!(on_host(&env).len(), 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn pending_claim_costs_few_requests_and_notices_new_capacity() {
+    let (env, _operator) = super::with_volume().await;
+    add_volume(&env, "large", "600Gi").await;
+    let count_lists = || {
+        env.log().lines().filter(|line| line.contains("GET") && line.contains("/volumeattachments")).count()
+    };
+    let before = count_lists();
+    sleep(Duration::from_hours(1)).await;
+    let lists = count_lists() - before;
+    assert!((1..40).contains(&lists), "{lists} lists in an hour");
+    env.patch_spec("HypervisorHost", "local", &json!({"storagePerCluster": "1Ti"})).unwrap();
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(on_host(&env).len(), 2);
+}
