@@ -2,6 +2,8 @@
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, NodeCondition};
+use seedbed_planner::volumes::Handle;
+use seedbed_planner::volumes::driver::DRIVER;
 
 /// The label with which kubeadm marks the nodes of the control plane.
 pub const CONTROL_PLANE_LABEL: &str = "node-role.kubernetes.io/control-plane";
@@ -78,4 +80,11 @@ pub fn kubelet_version(node: &Node) -> &str {
 /// Returns false if the node's kubelet has stopped reporting.
 pub fn has_reporting_kubelet(node: &Node) -> bool {
     ready_condition(node).is_some_and(|condition| condition.status != "Unknown")
+}
+
+/// Returns true if the kubelet reports that it has mounted the volume, for a pod or for its NFS server.
+pub fn uses_volume(node: &Node, handle: &Handle) -> bool {
+    let prefix = format!("kubernetes.io/csi/{DRIVER}^{handle}");
+    let mut in_use = node.status.iter().flat_map(|status| status.volumes_in_use.iter().flatten());
+    in_use.any(|name| name.starts_with(&prefix))
 }

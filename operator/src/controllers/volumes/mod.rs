@@ -5,6 +5,7 @@
 
 mod execute;
 mod observe;
+mod strays;
 mod watches;
 
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use kube::runtime::controller::Action;
 use observe::Scope;
 use seedbed_crds::DevCluster;
 use seedbed_planner::volumes::{self, Effect, Machine, Step, VolumeObservation};
+use strays::StrayTracker;
 
 use crate::cache::SharedWatches;
 use crate::error::ReconcileError;
@@ -37,6 +39,7 @@ pub async fn run(
         published: TtlCache::default(),
         failures: TtlCache::default(),
         last_changes: TtlCache::default(),
+        strays: StrayTracker::default(),
     });
     run_controller(watches::controller(ctx, watches), "volumes", ctx.clone(), shutdown, move |cluster| {
         let reconciler = reconciler.clone();
@@ -68,14 +71,17 @@ struct Reconciler {
     failures: TtlCache<Failure>,
     /// When the report about each cluster has last changed.
     last_changes: TtlCache<Duration>,
+    strays: StrayTracker,
 }
 
 impl Reconciler {
     async fn reconcile(&self, cached: &DevCluster) -> Result<Action, ReconcileError> {
         let Some(scope) = observe::load(cached, &self.ctx).await? else { return Ok(Action::await_change()) };
-        let observed = observe::observe(&scope, &self.ctx).await?;
+        let mut observed = observe::observe(&scope, &self.ctx).await?;
+        self.strays.observe(&mut observed, &scope, self.ctx.clock.elapsed()).await?;
         let mut problems: Vec<String> = observed.machines.iter().filter_map(Machine::problem).collect();
-        let mut delay = RESYNC_INTERVAL;
+        let has_strays = observed.machines.iter().any(|machine| !machine.strays.is_empty());
+        let mut delay = if has_strays { RETRY_INTERVAL } else { RESYNC_INTERVAL };
         for step in volumes::decide(&observed) {
             let outcome = match step.action.clone() {
                 Ok(effect) => self.attempt(effect, &scope).await,

@@ -1,5 +1,6 @@
 //! Observes the volumes of a cluster on its host, and the objects that ask for them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kube::ResourceExt;
@@ -24,7 +25,7 @@ pub struct Scope {
     pub volumes: ClusterVolumes,
     pub storage: StorageClient,
     host: HypervisorHost,
-    child: Arc<dyn ChildCluster>,
+    pub child: Arc<dyn ChildCluster>,
     _lock: OwnedMutexGuard<()>,
 }
 
@@ -109,6 +110,7 @@ async fn observe_machine(machine: &DevMachine, scope: &Scope) -> Result<Machine,
             .is_some_and(nodes::has_control_plane_taint),
         is_running: domain.as_ref().is_some_and(|domain| domain.power == PowerState::Running),
         is_node_down,
+        strays: BTreeMap::new(),
         lacks_controller: domain.as_ref().is_some_and(|domain| domain.lacks_volume_controller),
         attached: attached.filter_map(|(name, bytes)| Some((Handle::of_volume(name)?, *bytes))).collect(),
     })

@@ -4,6 +4,7 @@
 //! volume leaves a node, so a dead node keeps its volumes as long as in production.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::driver::FINALIZER;
 use super::handle::Handle;
@@ -12,6 +13,32 @@ use super::observation::{Machine, StoredVolume, VolumeObservation};
 use super::patch::{Change, Patch};
 use super::step::{Effect, Next, Sharing, Step};
 use crate::zones;
+
+/// How long a kubelet may need to reconnect, and to correct the status of a Node that a restore has brought back.
+const REPORT_TIME: Duration = Duration::from_mins(2);
+/// How long Kubernetes itself waits for an unmount before it detaches a volume by force.
+const UNMOUNT_TIME: Duration = Duration::from_mins(6);
+
+/// Returns the volumes that no attachment names, by the name of the machine that has them.
+pub fn find_strays(observed: &VolumeObservation) -> BTreeMap<String, Vec<Handle>> {
+    let plan = Plan::new(observed);
+    let mut strays: BTreeMap<String, Vec<Handle>> = BTreeMap::new();
+    for machine in &observed.machines {
+        for handle in machine.attached.keys() {
+            if plan.attachments_of(handle).iter().all(|attachment| attachment.node != machine.node) {
+                strays.entry(machine.name.clone()).or_default().push(handle.clone());
+            }
+        }
+    }
+    strays
+}
+
+/// Returns true if the kubelet gets more time to stop the pods of a stray volume.
+fn awaits_unmount(handle: &Handle, machine: &Machine) -> bool {
+    let Some(stray) = machine.strays.get(handle) else { return false };
+    let limit = if stray.is_in_use && !machine.is_node_down { UNMOUNT_TIME } else { REPORT_TIME };
+    stray.age < limit
+}
 
 pub(super) fn decide(observed: &VolumeObservation) -> Vec<Step> {
     let mut plan = Plan::new(observed);
@@ -58,7 +85,9 @@ impl<'a> Plan<'a> {
     fn detach_if_unwanted(&mut self, handle: &Handle, machine: &Machine) -> Option<Step> {
         let mut attachments = self.attachments_of(handle);
         attachments.retain(|attachment| attachment.node == machine.node);
-        if attachments.iter().any(|attachment| !attachment.target.is_deleting) {
+        if attachments.iter().any(|attachment| !attachment.target.is_deleting)
+            || awaits_unmount(handle, machine)
+        {
             return None;
         }
         for attachment in &attachments {

@@ -23,10 +23,11 @@ mod step;
 mod tests;
 mod warning;
 
+pub use attachments::find_strays;
 pub use capacity::Capacity;
 pub use handle::{Handle, cluster_id, cluster_of_volume, volume_prefix};
 pub use objects::{Kind, Objects, Target};
-pub use observation::{Machine, Stored, VolumeObservation};
+pub use observation::{Machine, Stored, Stray, VolumeObservation};
 pub use patch::Patch;
 pub use step::{Effect, Sharing, Step};
 

@@ -1,6 +1,7 @@
 //! What the operator observes of the volumes of a cluster, and what its status says about them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use seedbed_crds::VolumeStatus;
@@ -62,6 +63,17 @@ pub struct Machine {
     pub lacks_controller: bool,
     /// The volumes that it may have, with the size that it sees.
     pub attached: BTreeMap<Handle, u64>,
+    /// Those of them that no `VolumeAttachment` names.
+    pub strays: BTreeMap<Handle, Stray>,
+}
+
+/// A volume whose attachment has vanished without a deletion, as in a restore of etcd. Nobody has waited until the node unmounted it.
+#[derive(Debug, Clone, Copy)]
+pub struct Stray {
+    /// The time since the operator noticed.
+    pub age: Duration,
+    /// Whether the Node lists it in `status.volumesInUse`.
+    pub is_in_use: bool,
 }
 
 impl Machine {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use child::{claim, create_claim, create_with_addon, on_host};
 use rstest::rstest;
-use seedbed_simulation::harness::{VERSION, condition, environment, is_ready, reason, until};
+use seedbed_simulation::harness::{VERSION, condition, environment, is_ready, list_in_child, reason, until};
 use seedbed_simulation::objects::{clone, cluster, restore, snapshot};
 use seedbed_simulation::{Environment, Operator};
 use serde_json::json;
@@ -152,4 +152,30 @@ async fn volumes_of_a_vanished_cluster_are_orphans() {
     env.patch_spec("HypervisorHost", "local", &json!({"orphanPolicy": "Delete"})).unwrap();
     sleep(Duration::from_hours(3)).await;
     assert_eq!((on_host(&env).len(), orphans(&env).as_str()), (0, "null"));
+}
+
+/// The restore of an upgrade's etcd backup removes the attachments that are newer.
+#[rstest]
+#[case::unmounted(false, 100)]
+#[case::still_mounted(true, 340)]
+#[tokio::test(start_paused = true)]
+async fn node_gets_time_to_unmount_a_volume_whose_attachment_vanished(
+    #[case] is_mounted: bool,
+    #[case] seconds: u64,
+) {
+    let (env, _operator) = with_volume().await;
+    let has_volume = || !env.host().simulated.inventory_snapshot().domains[0].attached_volumes.is_empty();
+    child::attach(&env, &list_in_child(&env, child::VOLUMES)[0], "demo-cp-0");
+    sleep(Duration::from_mins(1)).await;
+    if is_mounted {
+        let in_use = json!({"status": {"volumesInUse": [format!("kubernetes.io/csi/csi.seedbed.dev^{}", on_host(&env)[0])]}});
+        child::change(&env, "nodes", &list_in_child(&env, "nodes")[0], Some(&in_use));
+    }
+    let attachment = list_in_child(&env, child::ATTACHMENTS).remove(0);
+    child::change(&env, child::ATTACHMENTS, &attachment, Some(&json!({"metadata": {"finalizers": null}})));
+    child::delete_all(&env, child::ATTACHMENTS);
+    sleep(Duration::from_secs(seconds)).await;
+    assert!(has_volume());
+    sleep(Duration::from_secs(40)).await;
+    assert!(!has_volume());
 }
