@@ -71,8 +71,8 @@ pub struct ClusterRestoreStatus {
     /// The `ClusterSnapshot` of the state before the restore. It is kept until you delete it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo_snapshot: Option<String>,
-    /// The resources of the host that are reserved for the machines of the snapshot. No other cluster can use them
-    /// while the restore runs.
+    /// The resources of the host that are reserved for the machines and volumes of the snapshot. No other cluster can use them
+    /// while the restore runs. Unclaimed members of cluster pools give them up before it starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserved: Option<ReservedCapacity>,
 }

@@ -4,11 +4,11 @@ use seedbed_crds::{ClusterRestore, DevCluster, ReservedCapacity};
 use seedbed_planner::capacity::{Claim, ResourceRequest};
 
 use crate::cache::ObjectCaches;
-use crate::hosts::capacity::resource_request;
+use crate::hosts::capacity::{disk_claim, resource_request};
 use crate::kube_ext::metadata;
-use crate::resources::machine;
+use crate::resources::{machine, volumes};
 
-/// What restores have reserved on a host beyond what the machines of their clusters hold, with the namespace of each.
+/// What restores have reserved on a host beyond what their clusters hold, with the namespace of each.
 pub struct Reservations(Vec<(String, ResourceRequest)>);
 
 impl Reservations {
@@ -17,7 +17,7 @@ impl Reservations {
         let others =
             restores.filter(|(_, cluster)| except.is_none_or(|own| own.metadata.uid != cluster.metadata.uid));
         let beyond = |(restore, cluster): (ClusterRestore, DevCluster)| {
-            (metadata::namespace(&cluster), reserved(&restore).minus(allocated(&cluster, caches)))
+            (metadata::namespace(&cluster), missing(&restore, &cluster, caches))
         };
         Self(others.map(beyond).collect())
     }
@@ -32,7 +32,7 @@ pub fn held_by(cluster: &DevCluster, caches: &ObjectCaches) -> ResourceRequest {
     let machines = allocated(cluster, caches);
     caches
         .active_restore(cluster)
-        .map_or(machines, |restore| machines.plus(reserved(&restore).minus(machines)))
+        .map_or(machines, |restore| machines.plus(missing(&restore, cluster, caches)))
 }
 
 pub fn to_status(request: ResourceRequest) -> ReservedCapacity {
@@ -40,7 +40,13 @@ pub fn to_status(request: ResourceRequest) -> ReservedCapacity {
     ReservedCapacity { memory_bytes: signed(request.memory_bytes), disk_bytes: signed(request.disk_bytes) }
 }
 
-fn reserved(restore: &ClusterRestore) -> ResourceRequest {
+/// Returns what the restore has reserved beyond the machines and the volumes that the cluster has.
+fn missing(restore: &ClusterRestore, cluster: &DevCluster, caches: &ObjectCaches) -> ResourceRequest {
+    let stored = disk_claim(volumes::bytes(volumes::in_status(cluster))).request;
+    reserved(restore).minus(allocated(cluster, caches)).minus(stored)
+}
+
+pub fn reserved(restore: &ClusterRestore) -> ResourceRequest {
     let found = restore.status.as_ref().and_then(|status| status.reserved).unwrap_or_default();
     ResourceRequest {
         memory_bytes: found.memory_bytes.unsigned_abs(),

@@ -16,11 +16,11 @@ use crate::reconcile::reservations::Reservations;
 use crate::resources::{machine, member, volumes};
 
 /// Returns the disk space that snapshots and the volumes of clusters hold of the host.
-pub fn stored_bytes(host: &str, except: Option<&DevCluster>, ctx: &ControllerContext) -> u64 {
-    stored_bytes_without(host, &except.map(metadata::uid).into_iter().collect(), ctx)
+pub fn stored_bytes(host: &str, ctx: &ControllerContext) -> u64 {
+    stored_bytes_without(host, &BTreeSet::new(), ctx)
 }
 
-fn stored_bytes_without(host: &str, cluster_uids: &BTreeSet<String>, ctx: &ControllerContext) -> u64 {
+pub fn stored_bytes_without(host: &str, cluster_uids: &BTreeSet<String>, ctx: &ControllerContext) -> u64 {
     let clusters = ctx.caches.clusters.state();
     let now = ctx.clock.elapsed();
     let counts = |cluster: &&DevCluster| {
@@ -41,7 +41,7 @@ pub fn of(cluster: &DevCluster, host: &HypervisorHost, info: &HostInfo, ctx: &Co
     let mut machines: Vec<_> = ctx.caches.machines_on_host(&name).filter(machine::is_allocated).collect();
     machines.retain(|machine| !ignored.contains(metadata::cluster_uid(machine).unwrap_or_default()));
     ignored.insert(metadata::uid(cluster));
-    let reservations = Reservations::on_host(&name, None, &ctx.caches);
+    let reservations = Reservations::on_host(&name, Some(cluster), &ctx.caches);
     let of_machines = machines.iter().map(|found| claim(found, &machine::current_size(found)));
     let taken: Vec<_> = of_machines
         .chain(reservations.claims())
@@ -51,8 +51,8 @@ pub fn of(cluster: &DevCluster, host: &HypervisorHost, info: &HostInfo, ctx: &Co
     Capacity::new(name, host.spec.storage_per_cluster.as_ref().and_then(Quantity::bytes), left)
 }
 
-/// Returns the UIDs of the unclaimed members whose space the cluster's volumes may take. Their pools then delete them.
-fn members_that_give_way(cluster: &DevCluster, ctx: &ControllerContext) -> BTreeSet<String> {
+/// Returns the UIDs of the unclaimed members whose room the cluster may take. Their pools then delete them.
+pub fn members_that_give_way(cluster: &DevCluster, ctx: &ControllerContext) -> BTreeSet<String> {
     if member::pool_uid(cluster).is_some() {
         return BTreeSet::new();
     }

@@ -15,8 +15,8 @@ use crate::cache::{ObjectCaches, readable};
 use crate::error::ReconcileError;
 use crate::hosts::capacity::resource_request;
 use crate::kube_ext::metadata;
-use crate::reconcile::ControllerContext;
 use crate::reconcile::demand::{Needs, Objects, namespace_labels};
+use crate::reconcile::{ControllerContext, reservations};
 use crate::resources::cluster::{is_hibernated, is_waking};
 use crate::resources::conditions::HasConditions;
 use crate::resources::member;
@@ -50,6 +50,7 @@ pub async fn observe(
         member::pool_uid(cluster).is_none() && cluster.metadata.deletion_timestamp.is_none()
     };
     let mut hosts = needs.on_hosts(&all_hosts, |cluster| cluster.host().map(str::to_owned), comes_first);
+    reserve_for_restores(&objects, &needs, &ctx.caches, &mut hosts);
     for cluster in homeless {
         reserve(cluster, &needs, &labels, &mut hosts);
     }
@@ -118,6 +119,24 @@ fn reserve<'a>(
     let chosen = placement::choose(&NewCluster { spec: &cluster.spec, claim, namespace_labels }, hosts).host;
     if let Some(usage) = chosen.and_then(|name| room::usage(hosts, &name)) {
         usage.try_add(claim);
+    }
+}
+
+/// Counts what restores need beyond what their clusters have.
+fn reserve_for_restores<'a>(
+    objects: &'a Objects,
+    needs: &Needs<'a>,
+    caches: &ObjectCaches,
+    hosts: &mut [Host<'a>],
+) {
+    for cluster in objects.clusters().filter(|cluster| member::pool_uid(cluster).is_none()) {
+        for restore in caches.restores_of(cluster) {
+            let current = needs.total(cluster);
+            let request = reservations::reserved(&restore).minus(current.request);
+            if let Some(usage) = room::usage(hosts, cluster.host().unwrap_or_default()) {
+                usage.try_add(Claim { request, ..current });
+            }
+        }
     }
 }
 

@@ -10,13 +10,13 @@ use seedbed_crds::conditions::condition;
 use seedbed_crds::{ClusterPool, NodePool};
 
 use crate::cache::SharedWatches;
-use crate::reconcile::ControllerContext;
+use crate::reconcile::{ControllerContext, reservations};
 use crate::resources::changes;
 use crate::resources::conditions::HasConditions;
 
 type PoolRef = ObjectRef<DeserializeGuard<ClusterPool>>;
 
-/// Returns a controller that also reconciles a pool when its claims change. Any cluster, snapshot or host can change how much room
+/// Returns a controller that also reconciles a pool when its claims change. Any cluster, snapshot, restore or host can change how much room
 /// there is, so these concern all pools.
 pub fn controller(
     ctx: &Arc<ControllerContext>,
@@ -36,6 +36,7 @@ pub fn controller(
         .reconcile_on(watches.clusters.map_changed_to(changes::of_tenant, all_pools(ctx)))
         .reconcile_on(watches.pools.map_changed_to(of_node_pool, all_pools(ctx)))
         .reconcile_on(watches.snapshots.map_changed_to(changes::of_snapshot, all_pools(ctx)))
+        .reconcile_on(watches.restores.map_changed_to(reservations::reserved, all_pools(ctx)))
         .reconcile_on(watches.hosts.map_changed_to(changes::of_host, all_pools(ctx)))
 }
 

@@ -140,7 +140,7 @@ async fn preflight(
     source: &Source,
     cluster: &DevCluster,
     observed: &mut RestoreObservation,
-    scope: &Scope,
+    scope: &mut Scope,
     ctx: &ControllerContext,
 ) {
     let Some(host) = ctx.caches.host_of(cluster) else {
@@ -159,9 +159,12 @@ async fn preflight(
         wants_undo: keeps_present && observed.undo == OwnSnapshot::Missing,
         ctx,
     };
-    match preflight.run().await {
+    let result = preflight.run().await;
+    match result {
         Ok(found) => {
-            (observed.obstacle, observed.needs_undo) = (found.obstacle, keeps_present && found.has_data);
+            observed.obstacle = found.obstacle;
+            observed.needs_undo = keeps_present && found.has_data;
+            scope.wants_capacity = found.fits && observed.postponed.is_none();
         }
         Err(error) => observed.obstacle = Some(Wait::unknown(Reason::HostUnreachable, error.to_string())),
     }

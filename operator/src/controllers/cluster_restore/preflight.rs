@@ -1,5 +1,7 @@
 //! Checks that the machines of a snapshot can start, before the cluster gives up its own for them.
 
+use std::collections::BTreeSet;
+
 use kube::ResourceExt;
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{DevCluster, DevMachine, HypervisorHost, Mount};
@@ -37,10 +39,17 @@ pub struct Findings {
     pub obstacle: Option<Wait>,
     /// Whether the host has a disk with data of any old machine, or a volume of the cluster.
     pub has_data: bool,
+    /// Whether the snapshot fits, at least after cluster pools have deleted their unclaimed members.
+    pub fits: bool,
+}
+
+/// Returns the share of the host that the machines and the volumes of the snapshot need.
+pub fn reservation(contents: &Contents) -> ResourceRequest {
+    request(contents).plus(disk_claim(contents.storage_bytes()).request)
 }
 
 /// Returns the share of the host that the machines of the snapshot need.
-pub fn request(contents: &Contents) -> ResourceRequest {
+fn request(contents: &Contents) -> ResourceRequest {
     let requests =
         contents.machines.iter().map(|member| resource_request(&member.spec.machine, &member.size()));
     requests.fold(ResourceRequest::default(), ResourceRequest::plus)
@@ -70,17 +79,24 @@ impl Preflight<'_> {
         };
         let space =
             self.space(info.disk_copies, hypervisor.free_space().await?, has_data.then_some(old_bytes));
+        let members = volume_capacity::members_that_give_way(self.cluster, self.ctx);
         let results = [
             (Reason::ReleaseNotFound, self.check_releases()),
             (Reason::SnapshotUnusable, self.check_mounts(hypervisor.as_ref()).await?),
             (
                 Reason::InsufficientCapacity,
-                volumes_fit.and(self.check_capacity(&info)).and_then(|()| space.check()),
+                volumes_fit.and(self.check_capacity(&info, &members)).and_then(|()| space.check()),
             ),
         ];
-        let obstacle =
+        let mut obstacle =
             results.into_iter().find_map(|(reason, result)| Some(Wait::stalled(reason, result.err()?)));
-        Ok(Findings { obstacle, has_data })
+        let fits = obstacle.is_none();
+        // A member can still be claimed, so the restore counts on its room only once it is gone.
+        if fits && self.check_capacity(&info, &BTreeSet::new()).is_err() {
+            let message = "waiting until cluster pools have deleted unclaimed members to make room";
+            obstacle = Some(Wait::new(Reason::InsufficientCapacity, message));
+        }
+        Ok(Findings { obstacle, has_data, fits })
     }
 
     /// A virtual machine boots the kernel of its release.
@@ -107,17 +123,20 @@ impl Preflight<'_> {
         }
     }
 
-    fn check_capacity(&self, info: &HostInfo) -> Result<(), String> {
+    /// Checks the capacity as if the clusters with the `ignored` UIDs did not exist.
+    fn check_capacity(&self, info: &HostInfo, ignored: &BTreeSet<String>) -> Result<(), String> {
         let (name, caches) = (self.host.name_any(), &self.ctx.caches);
         let mut machines: Vec<_> = caches.machines_on_host(&name).filter(machine::is_allocated).collect();
-        machines.retain(|found| metadata::cluster_uid(found) != self.cluster.metadata.uid.as_deref());
+        let mut ignored = ignored.clone();
+        ignored.insert(metadata::uid(self.cluster));
+        machines.retain(|machine| !ignored.contains(metadata::cluster_uid(machine).unwrap_or_default()));
         let reservations = Reservations::on_host(&name, Some(self.cluster), caches);
         let others: Vec<_> = machines
             .iter()
             .map(|found| held(claim(found, &machine::current_size(found)), caches.holds_memory(found)))
             .chain(reservations.claims())
             .chain([disk_claim(
-                volume_capacity::stored_bytes(&name, Some(self.cluster), self.ctx)
+                volume_capacity::stored_bytes_without(&name, &ignored, self.ctx)
                     .saturating_add(self.source.contents.storage_bytes()),
             )])
             .collect();

@@ -14,6 +14,8 @@ pub struct Scope {
     pub pools: Vec<NodePool>,
     /// The machines from before the restore.
     pub old: Vec<DevMachine>,
+    /// Whether the restore has passed its checks, and asks cluster pools to leave it room.
+    pub wants_capacity: bool,
     pub lock_version: Option<String>,
 }
 

@@ -29,13 +29,16 @@ pub fn build(
         (None, Decision::Wait(wait)) => wait.into(),
     };
     let mut status = with_summary(restore, &summary, ctx);
+    let reserved =
+        scope.source.as_ref().map(|source| reservations::to_status(preflight::reservation(&source.contents)));
     if observed.result.is_some() {
         (status.stage, status.reserved) = (None, None);
     } else if let Lock::Ours(stage) = observed.lock {
         status.stage = Some(stage);
-        let request = scope.source.as_ref().map(|source| preflight::request(&source.contents));
-        status.reserved = request.map(reservations::to_status).or(status.reserved);
+        status.reserved = reserved.or(status.reserved);
         status.cluster_uid = scope.cluster.as_ref().and_then(ResourceExt::uid).or(status.cluster_uid);
+    } else if status.stage.is_none() {
+        status.reserved = reserved.filter(|_| scope.wants_capacity);
     }
     if observed.undo == OwnSnapshot::Complete {
         status.undo_snapshot = Some(snapshots::name_before(restore));

@@ -34,7 +34,7 @@ pub async fn check(scope: &MachineScope, ctx: &ControllerContext) -> Observed<Re
     let reservations = Reservations::on_host(&scope.machine.spec.host_ref.name, None, &ctx.caches);
     let mut taken = claims(&allocated, ctx);
     taken.extend(reservations.claims());
-    taken.push(disk_claim(volume_capacity::stored_bytes(&scope.machine.spec.host_ref.name, None, ctx)));
+    taken.push(disk_claim(volume_capacity::stored_bytes(&scope.machine.spec.host_ref.name, ctx)));
     Observed::Known(capacity::check_fit(
         &metadata::name(&scope.host),
         &host_capacity(&host_info, &scope.host.spec),

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use seedbed_simulation::harness::{VERSION, condition, environment, is_ready, until};
-use seedbed_simulation::objects::{clone, cluster_pool};
+use seedbed_simulation::harness::{VERSION, condition, create_cluster, environment, is_ready, reason, until};
+use seedbed_simulation::objects::{clone, cluster_pool, restore, snapshot};
 use seedbed_simulation::{Environment, Operator};
 use serde_json::json;
 use tokio::time::sleep;
@@ -88,4 +88,26 @@ async fn pending_claim_costs_few_requests_and_notices_new_capacity() {
     env.patch_spec("HypervisorHost", "local", &json!({"storagePerCluster": "1Ti"})).unwrap();
     sleep(Duration::from_secs(5)).await;
     assert_eq!(on_host(&env).len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unclaimed_member_gives_way_to_a_restore() {
+    let env = environment();
+    let _operator = env.start_operator();
+    create_cluster(&env, 2);
+    until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
+    env.create(snapshot("first", "demo")).unwrap();
+    until(&env, "the snapshot", async |env| is_ready(env, "ClusterSnapshot", "first")).await;
+    let used: u64 = env.inventory().await.domains.iter().map(|domain| domain.memory_bytes).sum();
+    let limits = json!({"reservedMemory": format!("{}Mi", (env.settings().memory_bytes - used) >> 20), "memoryOvercommitPercent": 100});
+    env.patch_spec("HypervisorHost", "local", &limits).unwrap();
+    env.patch_spec("NodePool", "demo-workers", &json!({"replicas": 0})).unwrap();
+    env.create(cluster_pool("ci", VERSION, 1)).unwrap();
+    until(&env, "a member", async |env| has_one_member(env)).await;
+
+    env.create(restore("back", "demo", "first")).unwrap();
+    until(&env, "no member", async |env| !has_one_member(env)).await;
+    until(&env, "restored", async |env| reason(env, "ClusterRestore", "back", "Succeeded") == "Restored")
+        .await;
+    until(&env, "a member again", async |env| has_one_member(env)).await;
 }
