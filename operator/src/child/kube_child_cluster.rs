@@ -27,8 +27,8 @@ use crate::child::watch::WatchState;
 use crate::child::{
     ApiServerVersion, ArgoCdToken, CachedState, CheckJobStatus, ChildCluster, ChildClusterError,
     ClusterCredentials, ClusterKey, EvictionResult, ExistingAddonJob, IngressCertificate, IssuerProblem,
-    JobRef, JobRequest, NodeSettings, PodProblem, PodRef, ServingRequest, StorageClient, addons,
-    api_server_version, argocd_account, checks, ingress_certificate, inspection, issuers, jobs,
+    JobRef, JobRequest, NodeSettings, PodProblem, PodRef, ReaddressClient, ServingRequest, StorageClient,
+    addons, api_server_version, argocd_account, checks, ingress_certificate, inspection, issuers, jobs,
     network_plugin, node_requests, pod_problems, pod_readiness, pod_states, pods, serving_certificates,
     token, workloads,
 };
@@ -84,6 +84,10 @@ impl ChildCluster for KubeChildCluster {
     fn storage(&self) -> StorageClient {
         self.state().storage.start();
         StorageClient { cluster: self.key.clone(), client: self.connection.client() }
+    }
+
+    fn readdress(&self) -> ReaddressClient {
+        ReaddressClient { cluster: self.key.clone(), client: self.connection.client() }
     }
 
     fn cached_node(&self, name: &str) -> Observed<Option<Node>> {

@@ -25,6 +25,7 @@ mod pod_problems;
 mod pod_readiness;
 mod pod_states;
 mod pods;
+mod readdress;
 mod scrape;
 mod serving_certificates;
 mod storage;
@@ -64,6 +65,7 @@ pub use crate::child::kube_child_cluster::connect;
 pub use crate::child::node_requests::{CORDONED_BY_ANNOTATION, NODE_LABELS_ANNOTATION, NodeSettings};
 pub use crate::child::pod_problems::PodProblem;
 pub use crate::child::pods::{EvictionResult, PodRef};
+pub use crate::child::readdress::ReaddressClient;
 pub use crate::child::scrape::{KUBELET_PORT, ScrapeRequest, scrape};
 pub use crate::child::serving_certificates::ServingRequest;
 pub use crate::child::storage::StorageClient;
@@ -116,6 +118,9 @@ pub trait ChildCluster: Send + Sync + 'static {
 
     /// Starts to watch the storage objects, and returns their client.
     fn storage(&self) -> StorageClient;
+
+    /// Returns the client that gives the objects of a clone its own addresses.
+    fn readdress(&self) -> ReaddressClient;
 
     /// Returns one node of [`Self::cached_state`].
     fn cached_node(&self, name: &str) -> Observed<Option<Node>>;

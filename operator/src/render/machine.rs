@@ -3,14 +3,13 @@
 use ipnet::Ipv4Net;
 use seedbed_crds::{DevCluster, MachineRole, MachineSource, Mount, NodeFile, NodePool, NodeTaint};
 use seedbed_guest_agent::GuestFile;
-use seedbed_kubeadm::certificates::Renewal;
 use seedbed_kubeadm::cloudinit::{CloudInit, cidata};
 use seedbed_kubeadm::cni::CniError;
 use seedbed_kubeadm::config::{self, ConfigError, InitInput, JoinInput, NodeInput};
 use seedbed_kubeadm::containerd::ContainerdError;
 use seedbed_kubeadm::former_endpoints::FormerEndpoints;
 use seedbed_kubeadm::job::{self, JobFiles, Machine};
-use seedbed_kubeadm::resume::{self, Location, Resume, Role};
+use seedbed_kubeadm::resume::{Location, Resume, Role};
 use seedbed_pki::ClusterPki;
 use seedbed_pki::token::BootstrapToken;
 use seedbed_planner::allocation::MachineAllocation;
@@ -101,43 +100,38 @@ impl MachineConfig<'_> {
         Ok(cidata::image(&cloud_init.files()?)?)
     }
 
-    /// Renders the job that makes the disks of a snapshot a node of the cluster.
-    pub fn resume(&self, source: &MachineSource, renewal: &Renewal<'_>) -> JobFiles {
+    /// Returns the input of the job that makes the disks of a snapshot a node of the cluster.
+    pub fn resume(&self, source: &MachineSource) -> Resume {
         let api_server = ipam::api_server_address(&self.node_cidr);
         let text = |text: &Option<String>| text.clone().unwrap_or_default();
         let metadata = &self.object.metadata;
-        resume::render(
-            &Resume {
-                role: match self.role {
-                    MachineRole::Worker => Role::Worker,
-                    MachineRole::ControlPlane if source.address_index == source.etcd_address_index => {
-                        Role::First
-                    }
-                    MachineRole::ControlPlane => Role::ControlPlane,
-                },
-                machine: self.allocation.uid.clone(),
-                operation: source.restore_uid.clone().unwrap_or_else(|| text(&metadata.uid)),
-                node: self.name.to_owned(),
-                address: self.allocation.ip,
-                api_server,
-                etcd_address: ipam::address(&self.node_cidr, source.etcd_address_index).unwrap_or(api_server),
-                control_planes: source.control_plane_count,
-                mounts: self.mounts.to_vec(),
-                former_endpoints: self.former_endpoints.clone(),
-                server_name: self.server_name.clone(),
-                old: Location {
-                    node_cidr: source.node_cidr.clone(),
-                    endpoint: source.endpoint.clone(),
-                    ingress_domain: source.ingress_domain.clone(),
-                },
-                new: Location {
-                    node_cidr: self.node_cidr.to_string(),
-                    endpoint: self.cluster.shared_endpoint(api_server).host,
-                    ingress_domain: names::ingress_domain(&text(&metadata.namespace), &text(&metadata.name)),
-                },
+        Resume {
+            role: match self.role {
+                MachineRole::Worker => Role::Worker,
+                MachineRole::ControlPlane if source.address_index == source.etcd_address_index => Role::First,
+                MachineRole::ControlPlane => Role::ControlPlane,
             },
-            renewal,
-        )
+            machine: self.allocation.uid.clone(),
+            operation: source.restore_uid.clone().unwrap_or_else(|| text(&metadata.uid)),
+            node: self.name.to_owned(),
+            address: self.allocation.ip,
+            api_server,
+            etcd_address: ipam::address(&self.node_cidr, source.etcd_address_index).unwrap_or(api_server),
+            control_planes: source.control_plane_count,
+            mounts: self.mounts.to_vec(),
+            former_endpoints: self.former_endpoints.clone(),
+            server_name: self.server_name.clone(),
+            old: Location {
+                node_cidr: source.node_cidr.clone(),
+                endpoint: source.endpoint.clone(),
+                ingress_domain: source.ingress_domain.clone(),
+            },
+            new: Location {
+                node_cidr: self.node_cidr.to_string(),
+                endpoint: self.cluster.shared_endpoint(api_server).host,
+                ingress_domain: names::ingress_domain(&text(&metadata.namespace), &text(&metadata.name)),
+            },
+        }
     }
 
     /// Renders the job that initializes the cluster on this machine.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use seedbed_guest_agent::simulated::StartedJob;
 use seedbed_hypervisor::DISK_COPY_SUFFIX;
+use seedbed_kubeadm::resume::{READDRESS_PHASE, notice};
 use seedbed_simulated_apiserver::{ApiServer, Kinds, Store};
 
 use crate::guest_info;
@@ -17,6 +18,7 @@ struct Resume {
     boot: Boot,
     token: String,
     is_first: bool,
+    awaits_operator: bool,
     address: Ipv4Addr,
     api_server: Ipv4Addr,
 }
@@ -55,6 +57,7 @@ impl SimulatedMachines {
             boot,
             token: job.token.clone(),
             is_first: variable("role") == Some("first"),
+            awaits_operator: variable("awaits_operator") == Some("true"),
             address,
             api_server,
         };
@@ -100,8 +103,18 @@ impl SimulatedMachines {
         self.finish_resume(job);
     }
 
+    /// Asks the operator to change the API objects of a clone, and returns true once it has.
+    fn readdress(&self, job: &Resume) -> bool {
+        let is_done = self.with_disk(&job.boot, |disk| {
+            disk.os.log(&job.token, &format!("seedbed: phase {READDRESS_PHASE}\n"));
+            let notices = [notice::SYSTEM, notice::CLUSTER_INFO, notice::APPLICATIONS];
+            notices.iter().all(|name| disk.os.file(&format!("/run/seedbed/{}/{name}", job.token)).is_some())
+        });
+        is_done == Some(true)
+    }
+
     fn finish_resume(&self, job: Resume) {
-        if self.api(job.api_server).is_some() {
+        if self.api(job.api_server).is_some() && (!job.awaits_operator || self.readdress(&job)) {
             self.with_disk(&job.boot, |disk| disk.os.finish_job(&job.token, 0));
             self.report_ready(&job.boot);
             if job.is_first {

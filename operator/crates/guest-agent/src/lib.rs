@@ -14,6 +14,7 @@ mod guest;
 mod job;
 mod job_status;
 mod log;
+mod notify;
 #[cfg(feature = "simulated")]
 pub mod simulated;
 mod sleep;

@@ -11,7 +11,6 @@ fn only_addresses_of_the_node_cidr_and_the_endpoint_move() {
             "--peers=a=https://10.70.3.139:2380,b=https://10.70.3.140:6443",
         ),
         ("route replace 10.244.11.0/24 via 10.64.0.127", "route replace 10.244.11.0/24 via 10.70.3.255"),
-        (r#""a\n10.64.0.2/32""#, r#""a\n10.70.3.130/32""#),
         (
             "10.64.0.128 110.64.0.1 v10.64.0.1 myapi.example.test:6443",
             "10.64.0.128 110.64.0.1 v10.64.0.1 myapi.example.test:6443",

@@ -35,6 +35,7 @@ fn ready() -> MachineObservation {
         paused: false,
         bootstrap: BootstrapObservation {
             resumes: false,
+            awaits_readdress: false,
             agent: Observed::Known(true),
             attempt: Some(BootstrapAttempt { phase: BootstrapPhase::Succeeded, number: 1 }),
             job: Observed::Known(Job::Succeeded),

@@ -35,6 +35,7 @@ pub mod peers;
 pub mod placement;
 pub mod pod_network;
 pub mod quorum;
+pub mod readdress;
 pub mod schedule;
 pub mod settings;
 pub mod snapshot;

@@ -199,6 +199,7 @@ crate::effect::effects! {
         StartJob => "starting kubeadm in the guest",
         /// Recreate the join token for the running job.
         RecreateJoinToken => "recreating the join token",
+        ReaddressObjects => "changing the addresses in the API objects of the clone",
         /// Delete the join token and record that the attempt succeeded.
         RecordSuccess => "recording that kubeadm succeeded",
         /// Record that the attempt failed, with the last lines of its log.
@@ -353,6 +354,9 @@ fn decide_bootstrap(observed: &MachineObservation) -> Decision {
                 Job::NotStarted => Decision::Run(Effect::StartJob),
                 Job::Running if observed.join.token_missing == Observed::Known(true) => {
                     Decision::Run(Effect::RecreateJoinToken)
+                }
+                Job::Running if observed.bootstrap.awaits_readdress => {
+                    Decision::Run(Effect::ReaddressObjects)
                 }
                 Job::Running if let Some(message) = &observed.bootstrap.job_overdue => {
                     stalled(Reason::Bootstrapping, message.clone())
@@ -514,6 +518,7 @@ impl Effect {
             self,
             Self::ApplyNodeSettings
                 | Self::CreateFinalSnapshot
+                | Self::ReaddressObjects
                 | Self::Evict
                 | Self::CordonForResize
                 | Self::UncordonAfterResize

@@ -83,8 +83,8 @@ pub fn addon(cni: &Cni, cluster: ClusterFacts<'_>) -> Option<Addon> {
     })
 }
 
-/// The key in `cilium-config` that has the address of the API server. The job that starts a clone looks for it.
-const CILIUM_API_SERVER_KEY: &str = "seedbed-api-server";
+/// The key in `cilium-config` that has the address of the API server.
+pub(crate) const CILIUM_API_SERVER_KEY: &str = "seedbed-api-server";
 
 fn cilium_defaults(of_user: &Map<String, Value>, cluster: ClusterFacts<'_>) -> Value {
     let (host, port) = cluster.api_server;

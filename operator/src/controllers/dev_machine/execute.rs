@@ -6,7 +6,7 @@ use seedbed_guest_agent::GuestCommand;
 use seedbed_hypervisor::digest::hex;
 use seedbed_hypervisor::{HypervisorError, VolumeFormat};
 use seedbed_kubeadm::certificates::Renewal;
-use seedbed_kubeadm::pod_shutdown;
+use seedbed_kubeadm::{pod_shutdown, resume};
 use seedbed_planner::machine::Effect;
 use seedbed_planner::names;
 use serde_json::json;
@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use super::observe::StatusDetails;
 use super::scope::MachineScope;
 use super::specs::{allocated, config, domain_spec, extra_volume, nic, root_volume};
-use super::{certificates, etcd, final_snapshot, join, resize};
+use super::{certificates, etcd, final_snapshot, join, readdress, resize};
 use crate::cache::live;
 use crate::child::drain;
 use crate::cluster_state::{allocations, node_cidrs};
@@ -122,6 +122,7 @@ pub async fn execute(
         Effect::RecreateJoinToken => {
             join::ensure_join_token(scope, &join::token(scope, ctx).await?, ctx).await?;
         }
+        Effect::ReaddressObjects => Box::pin(readdress::execute(scope)).await?,
         Effect::RecordSuccess => {
             let Some(child) = &scope.child else {
                 // Without its allocations, the cluster has no address at which the token can be deleted.
@@ -315,7 +316,8 @@ async fn start_job(scope: &MachineScope, ctx: &ControllerContext) -> Result<(), 
     if let Some(source) = scope.machine.spec.source.as_ref().filter(|_| machine::is_resuming(&scope.machine))
     {
         let (token, kubelet) = (scope.token(attempt), certificates::for_kubelet(scope, ctx).await?);
-        let files = config(scope)?.resume(source, &Renewal { token: &token, kubelet: &kubelet });
+        let files =
+            resume::render(&config(scope)?.resume(source), &Renewal { token: &token, kubelet: &kubelet });
         scope.guest.start(&guest_jobs::job(token, files)).await?;
         return Ok(());
     }

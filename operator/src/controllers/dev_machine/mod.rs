@@ -10,6 +10,7 @@ mod join;
 mod missing_host;
 mod network_plugin;
 mod observe;
+mod readdress;
 mod resize;
 mod scope;
 mod settings;

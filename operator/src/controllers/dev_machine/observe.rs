@@ -15,7 +15,7 @@ use seedbed_planner::machine::{
 use seedbed_planner::{Observed, names};
 
 use super::scope::MachineScope;
-use super::{capacity, diagnosis, etcd, join, network_plugin, resize};
+use super::{capacity, diagnosis, etcd, join, network_plugin, readdress, resize};
 use crate::child::{ServingRequest, nodes};
 use crate::hosts::guest_jobs::{JobProgress, job_progress};
 use crate::hosts::releases;
@@ -203,6 +203,7 @@ pub async fn observe(
         },
         bootstrap: BootstrapObservation {
             resumes: machine::is_resuming(&scope.machine),
+            awaits_readdress: false,
             agent: Observed::NOT_READ,
             attempt,
             job: Observed::NOT_READ,
@@ -342,6 +343,7 @@ async fn observe_running(
         Some(BootstrapAttempt { phase: BootstrapPhase::Started, number }) => {
             observed.bootstrap.job = job(scope, *number, details).await;
             if observed.bootstrap.job == Observed::Known(Job::Running) {
+                observed.bootstrap.awaits_readdress = readdress::is_awaited(scope, *number).await;
                 observed.join.token_missing = join::is_token_missing(scope, ctx).await;
                 details.component_error = diagnosis::component_error(scope, now, ctx).await;
             }

@@ -173,6 +173,7 @@ fn stage(effect: Effect) -> (Reason, &'static str) {
         Effect::PersistAttempt(_)
         | Effect::StartJob
         | Effect::RecreateJoinToken
+        | Effect::ReaddressObjects
         | Effect::RecordSuccess
         | Effect::RecordFailure => (Reason::Bootstrapping, "kubeadm is running"),
         Effect::ApplyNodeSettings => (Reason::NodeNotReady, "applying labels and pod CIDR to the node"),

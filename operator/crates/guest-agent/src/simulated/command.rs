@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::SimulatedGuest;
 use crate::job_status::UNIT_STATUS_SCRIPT;
+use crate::notify::NOTIFY_SCRIPT;
 use crate::start::{CREATE_DIR_COMMAND, START_SCRIPT};
 
 pub(super) struct ExitStatus {
@@ -66,6 +67,12 @@ impl SimulatedGuest {
                 None => ExitStatus::failed(2, format!("tar: {path}: Cannot open: No such file or directory")),
             },
             (UNIT_STATUS_SCRIPT, [token]) => self.query_unit(token),
+            (NOTIFY_SCRIPT, [token, names @ ..]) => {
+                for name in names {
+                    self.files.put(format!("/run/seedbed/{token}/{name}"), "");
+                }
+                ExitStatus::with(0)
+            }
             (CREATE_DIR_COMMAND, []) => ExitStatus::with(0),
             _ => ExitStatus::failed(127, "this script is not simulated"),
         }

@@ -15,6 +15,18 @@ pub const FIRST_LINE: &str = "job='resume'\n";
 /// The functions that replace addresses. They need `$root`, which is empty except in tests, `$pki` and `$work`.
 pub const READDRESS: &str = include_str!("readdress.sh");
 
+/// The phase in which the job waits until the operator has changed API objects.
+pub const READDRESS_PHASE: &str = "readdress";
+
+/// The notices with which the operator tells the job which objects have the addresses and names of the clone.
+pub mod notice {
+    /// Nodes, and the configurations of kube-proxy, Cilium and kubeadm.
+    pub const SYSTEM: &str = "system";
+    pub const CLUSTER_INFO: &str = "cluster-info";
+    /// Services, Ingresses and `HTTPRoutes`.
+    pub const APPLICATIONS: &str = "applications";
+}
+
 /// What a machine does about etcd.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
@@ -57,6 +69,18 @@ pub struct Resume {
     pub new: Location,
 }
 
+impl Resume {
+    /// Returns true if the job has the phase [`READDRESS_PHASE`].
+    pub fn awaits_operator(&self) -> bool {
+        self.role == Role::First && (self.old != self.new || self.server_name.is_some())
+    }
+
+    /// Returns the names that the certificate of the API server needs besides the cluster's own addresses.
+    pub fn certificate_names(&self) -> Vec<String> {
+        self.former_endpoints.all.iter().chain(&self.server_name).cloned().collect()
+    }
+}
+
 pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
     let certificates = renewal.functions();
     let (former_files, former_function) = input.former_endpoints.function();
@@ -76,21 +100,19 @@ pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
         ("control_planes", &input.control_planes.to_string()),
         ("old_cidr", &input.old.node_cidr),
         ("old_endpoint", &input.old.endpoint),
-        ("old_ingress_domain", &input.old.ingress_domain),
         ("node_cidr", &input.new.node_cidr),
         ("endpoint", &input.new.endpoint),
-        ("ingress_domain", &input.new.ingress_domain),
+        ("awaits_operator", &input.awaits_operator().to_string()),
+        ("notices", &format!("/run/seedbed/{}", renewal.token)),
         ("server_name", input.server_name.as_deref().unwrap_or_default()),
         ("root", ""),
         ("pki", "/etc/kubernetes/pki"),
         ("work", "/run/seedbed/resume"),
     ]);
-    let mut certificate_names = input.former_endpoints.all.clone();
-    certificate_names.extend(input.server_name.clone());
     let parts = [
         FIRST_LINE,
         &variables,
-        &shell::array("certificate_names", &certificate_names),
+        &shell::array("certificate_names", &input.certificate_names()),
         &former_function,
         include_str!("../functions.sh"),
         READDRESS,

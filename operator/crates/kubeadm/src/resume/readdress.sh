@@ -18,8 +18,6 @@ readdress() {
         word = substr(rest, RSTART, RLENGTH)
         done = done substr(rest, 1, RSTART - 1)
         rest = substr(rest, RSTART + RLENGTH)
-        # In JSON, a line break before the word leaves its n at the beginning.
-        if (done ~ /\\$/) { done = done substr(word, 1, 1); word = substr(word, 2) }
         if (word == old_endpoint) word = endpoint
         else if (word ~ /^[0-9]+\.[0-9]+\.[0-9]+\.[0-9]+(:6443)?$/) word = moved(substr(word, 1, index(word ":", ":") - 1)) (word ~ /:/ ? ":6443" : "")
         done = done word

@@ -1,4 +1,6 @@
-//! Changes kubeadm's `ClusterConfiguration` for the steps of an upgrade.
+//! Changes kubeadm's `ClusterConfiguration` for the steps of an upgrade, and for a clone.
+
+use std::collections::BTreeSet;
 
 use seedbed_pki::yaml::{self, RenderError};
 use serde_json::{Value, json};
@@ -42,6 +44,19 @@ pub fn set_emulated_version(text: &str, minor: Option<&str>) -> Result<String, C
             None => {}
         }
     }
+    Ok(yaml::value_to_yaml("ClusterConfiguration", &document)?)
+}
+
+/// Adds names for the certificate of the API server. The result has each name once.
+pub fn add_certificate_names(text: &str, names: &[String]) -> Result<String, ConfigurationError> {
+    let mut document = read(text)?;
+    if !document["apiServer"].is_object() {
+        document["apiServer"] = json!({});
+    }
+    let stored = document["apiServer"]["certSANs"].as_array().into_iter().flatten();
+    let mut all: BTreeSet<String> = stored.filter_map(Value::as_str).map(str::to_owned).collect();
+    all.extend(names.iter().cloned());
+    document["apiServer"]["certSANs"] = json!(all);
     Ok(yaml::value_to_yaml("ClusterConfiguration", &document)?)
 }
 

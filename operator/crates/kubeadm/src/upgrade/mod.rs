@@ -9,7 +9,7 @@ mod manifest_edits;
 mod merge;
 pub mod settings;
 
-pub use cluster_configuration::{ConfigurationError, set_emulated_version, version};
+pub use cluster_configuration::{ConfigurationError, add_certificate_names, set_emulated_version, version};
 pub use manifest_edits::manifest_edits;
 use seedbed_guest_agent::GuestFile;
 use seedbed_pki::yaml::{self, RenderError};

@@ -73,9 +73,12 @@ pub struct ProvisioningObservation {
 
 /// The job that turns a running guest into a node.
 #[derive(Debug, Clone)]
+#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct BootstrapObservation {
     /// Whether the machine's next or current job makes the disks of a snapshot a node, and does not run kubeadm.
     pub resumes: bool,
+    /// Whether that job waits until the operator has changed the API objects of a clone.
+    pub awaits_readdress: bool,
     /// Whether the QEMU guest agent responds.
     pub agent: Observed<bool>,
     /// The last attempt to run kubeadm.

@@ -28,6 +28,7 @@ fn new_machine(role: MachineRole) -> MachineObservation {
         paused: false,
         bootstrap: BootstrapObservation {
             resumes: false,
+            awaits_readdress: false,
             agent: Observed::Known(false),
             attempt: None,
             job: Observed::Known(Job::NotStarted),
