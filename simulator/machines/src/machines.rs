@@ -23,7 +23,7 @@ use crate::{cluster, guest_info};
 impl RunningMachine {
     /// Returns true if the guest runs and its host connects it to its network.
     fn is_online(&self) -> bool {
-        !self.suspended && self.connected
+        !self.suspended && !self.hangs && self.connected
     }
 }
 
@@ -87,6 +87,18 @@ impl SimulatedMachines {
         };
         if let Some(host) = self.0.host.get().and_then(Weak::upgrade).filter(|_| changed && runs) {
             host.agent_changed(domain, !unresponsive);
+        }
+    }
+
+    /// Makes a running guest hang until it loses its power, or lets it continue.
+    pub fn set_hanging(&self, domain: &str, hangs: bool) {
+        self.change_running(domain, |running| running.hangs = hangs);
+    }
+
+    /// Sets whether a running machine loses its power when its disks are frozen.
+    pub fn set_dies_when_frozen(&self, domain: &str, dies: bool) {
+        if let Some(running) = self.lock().running.get_mut(domain) {
+            running.dies_when_frozen = dies;
         }
     }
 
@@ -334,8 +346,15 @@ impl GuestRuntime for SimulatedMachines {
             disk.os.set_output(seedbed_kubeadm::diagnosis::NAME, "");
             guest_info::publish(disk, now);
             let disk = name.clone();
-            let running =
-                RunningMachine { disk, boot: number, agent: false, suspended: false, connected: true };
+            let running = RunningMachine {
+                disk,
+                boot: number,
+                agent: false,
+                suspended: false,
+                connected: true,
+                hangs: false,
+                dies_when_frozen: false,
+            };
             state.running.insert(machine.name.clone(), running);
             Boot { domain: machine.name.clone(), number }
         };
@@ -395,9 +414,18 @@ impl GuestRuntime for SimulatedMachines {
         self.change_running(domain, |running| running.connected = connected);
     }
 
+    fn hangs(&self, domain: &str) -> bool {
+        self.lock().running.get(domain).is_some_and(|running| running.hangs)
+    }
+
+    fn survives_freeze(&self, domain: &str) -> bool {
+        self.lock().running.get(domain).is_none_or(|running| !running.dies_when_frozen)
+    }
+
     fn is_agent_connected(&self, domain: &str) -> bool {
         let state = self.lock();
-        !state.unresponsive.contains(domain) && state.running.get(domain).is_some_and(|running| running.agent)
+        !state.unresponsive.contains(domain)
+            && state.running.get(domain).is_some_and(|running| running.agent && !running.hangs)
     }
 
     fn agent_command(&self, domain: &str, command: &str) -> Result<String, String> {

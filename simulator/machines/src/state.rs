@@ -78,6 +78,7 @@ pub(crate) struct Disk {
     pub(crate) guest_info: GuestInfo,
 }
 
+#[allow(clippy::struct_excessive_bools, reason = "each field is an independent fault")]
 pub(crate) struct RunningMachine {
     pub(crate) disk: String,
     pub(crate) boot: u64,
@@ -85,6 +86,9 @@ pub(crate) struct RunningMachine {
     pub(crate) suspended: bool,
     /// Whether the host connects the machine to its network.
     pub(crate) connected: bool,
+    /// Whether its kubelet and its guest agent have stopped working, although the host shows it as running.
+    pub(crate) hangs: bool,
+    pub(crate) dies_when_frozen: bool,
 }
 
 /// One boot of a machine. Pending work of an earlier boot is dropped.

@@ -10,6 +10,7 @@
 mod domain;
 mod domains;
 mod error;
+mod guest_help;
 mod networks;
 mod state;
 mod volumes;
@@ -71,6 +72,16 @@ pub trait GuestRuntime: Send + Sync + 'static {
 
     /// Called when the host connects a domain to its network or disconnects it. A domain that starts is connected.
     fn link_changed(&self, _domain: &str, _connected: bool) {}
+
+    /// Returns true if the guest does not do its part of a call, such as freezing its disks.
+    fn hangs(&self, _domain: &str) -> bool {
+        false
+    }
+
+    /// Called while a guest is frozen for a copy of its disks. Returns false if it loses its power meanwhile.
+    fn survives_freeze(&self, _domain: &str) -> bool {
+        true
+    }
 
     /// Returns true if the guest agent of a running domain has opened its channel.
     fn is_agent_connected(&self, domain: &str) -> bool;
@@ -347,6 +358,7 @@ impl Hypervisor for InMemoryHypervisor {
     #[allow(clippy::too_many_lines, reason = "one arm for each request")]
     async fn call(&self, request: HostRequest) -> Result<HostResponse, HypervisorError> {
         let operation = request.operation();
+        self.involve_guests(&request)?;
         let result = match &request {
             HostRequest::Host => return Ok(HostResponse::Host(self.read(State::host))),
             HostRequest::Inventory => {
