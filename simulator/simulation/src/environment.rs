@@ -33,6 +33,7 @@ const GC_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Configuration of an environment.
 #[derive(Debug, Clone)]
+#[allow(clippy::struct_excessive_bools, reason = "the properties of an environment are independent")]
 pub struct Settings {
     /// The random seed.
     pub seed: u64,
@@ -50,6 +51,8 @@ pub struct Settings {
     pub collects_garbage: bool,
     /// True if another seed cluster uses the hosts, too. The operator then deletes orphans.
     pub shares_hosts: bool,
+    /// True if the hosts run container machines instead of virtual machines.
+    pub has_containers: bool,
 }
 
 impl Settings {
@@ -64,6 +67,7 @@ impl Settings {
             election: false,
             collects_garbage: true,
             shares_hosts: false,
+            has_containers: false,
         }
     }
 }
@@ -126,6 +130,10 @@ impl Environment {
             if env.0.settings.shares_hosts {
                 host["spec"]["orphanPolicy"] = "Delete".into();
                 host["spec"]["orphanGracePeriodSeconds"] = 60.into();
+            }
+            if env.0.settings.has_containers {
+                host["spec"]["libvirt"]["domainType"] = "lxc".into();
+                host["spec"]["libvirt"]["uri"] = format!("lxc+unix:///system?socket=/run/{name}").into();
             }
             env.create(host).expect("a host");
         }
@@ -226,7 +234,7 @@ impl Environment {
         let host = &self.hosts()[&text(&machine["spec"]["hostRef"]["name"])];
         host.simulated.remove_domain(&text(&machine["status"]["domainName"]));
         for volume in host.simulated.inventory_snapshot().volumes {
-            if volume.name.contains(&text(&machine["metadata"]["uid"])) {
+            if seedbed_planner::names::is_volume_of(&volume.name, &text(&machine["metadata"]["uid"])) {
                 host.simulated.remove_volume(&volume.name);
                 host.machines.disk_deleted(&volume.name);
             }

@@ -104,6 +104,7 @@ async fn simulate(seed: u64, schedule: &Schedule, logs: &Logs) -> (Option<String
         election: schedule.election,
         collects_garbage: schedule.collects_garbage,
         shares_hosts: schedule.shares_hosts,
+        has_containers: schedule.has_containers,
         ..Settings::new(VERSION)
     };
     let env = Environment::new(settings, fault_injector.clone());

@@ -186,9 +186,10 @@ fn volume(name: &str) -> String {
     let is_of_machine = [".cidata.", ".root.", ".vdc."].iter().any(|part| name.contains(part));
     let words: Vec<&str> = name.split('.').collect();
     match words.as_slice() {
-        [namespace, machine, _, rest @ ..] if is_of_machine => {
+        [namespace, machine, _, rest @ ..] if is_of_machine && !rest.is_empty() => {
             format!("{namespace}.{}.{}", group(machine), rest.join("."))
         }
+        [_container, disk, format] if is_of_machine => format!("{disk}.{format}"),
         _ => name.to_owned(),
     }
 }

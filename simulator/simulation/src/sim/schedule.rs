@@ -34,6 +34,7 @@ pub struct Schedule {
     pub(crate) collects_garbage: bool,
     /// True if another seed cluster uses the hosts, too.
     pub(crate) shares_hosts: bool,
+    pub(crate) has_containers: bool,
     /// Delays and failure rates.
     pub(crate) latency: LatencyProfile,
     /// The actions, sorted by time.
@@ -215,6 +216,7 @@ impl Schedule {
             election: rng.with_probability(400_000),
             collects_garbage: Rng::new(seed).derive("collector").with_probability(500_000),
             shares_hosts: Rng::new(seed).derive("another seed cluster").with_probability(300_000),
+            has_containers: Rng::new(seed).derive("containers").with_probability(400_000),
             latency: LatencyProfile::random(&mut rng),
             actions,
             length,

@@ -4,6 +4,7 @@ mod snapshots;
 
 use jiff::{SignedDuration, Timestamp};
 use seedbed_hypervisor::{DISK_COPY_SUFFIX, Owner};
+use seedbed_planner::names::{container_of_volume, is_volume_of, machine_of_volume};
 use seedbed_simulated_apiserver::Preconditions;
 use serde_json::{Value, json};
 
@@ -41,8 +42,9 @@ impl SimulationRun {
             for volume in &contents.volumes {
                 let ours = volume.name.starts_with("seedbed-base-")
                     || volume.name.ends_with(DISK_COPY_SUFFIX)
-                    || Self::has_machine_uid(&volume.name);
-                let is_orphaned = orphaned.iter().any(|uid| volume.name.contains(uid));
+                    || machine_of_volume(&volume.name).is_some()
+                    || container_of_volume(&volume.name).is_some();
+                let is_orphaned = orphaned.iter().any(|uid| is_volume_of(&volume.name, uid));
                 if !ours || is_orphaned || self.invariants.is_retained(&volume.name) {
                     host.simulated.remove_volume(&volume.name);
                 }
@@ -73,11 +75,6 @@ impl SimulationRun {
                 self.delete("Secret", &secret);
             }
         }
-    }
-
-    /// Returns true if the name contains the UID of any machine.
-    fn has_machine_uid(name: &str) -> bool {
-        name.split('.').nth(2).is_some_and(|word| word.len() == 36)
     }
 
     /// Does what the messages of stalled objects ask for.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use seedbed_hypervisor::{Inventory, Owner, Verb};
+use seedbed_planner::names::is_volume_of;
 use seedbed_simulated_apiserver::{Change, Event};
 
 use super::State;
@@ -56,7 +57,7 @@ pub(super) fn creation_without_machine(call: &Call, objects: &Objects<'_>, state
         return None;
     }
     let owner = call.owner.as_ref().and_then(|owner| owner.machine_uid.as_deref());
-    let is_its = |uid: &&String| owner == Some(uid.as_str()) || call.object.contains(uid.as_str());
+    let is_its = |uid: &&String| owner == Some(uid.as_str()) || is_volume_of(&call.object, uid);
     let machine = state.machines.keys().find(is_its)?;
     let exists = objects.by_uid("DevMachine", machine).is_some();
     (!exists).then(|| format!("creates a resource for a machine that no longer exists, UID {machine}"))
@@ -76,7 +77,7 @@ pub(super) fn machine_leftover(
         if let Some(domain) = domain {
             return Some(format!("domain {}", domain.name));
         }
-        let is_left = |name: &str| name.contains(uid) && !is_unnoticed(name);
+        let is_left = |name: &str| is_volume_of(name, uid) && !is_unnoticed(name);
         let volume = host.volumes.iter().find(|v| is_left(&v.name))?;
         Some(format!("volume {}", volume.name))
     })

@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use seedbed_hypervisor::{Inventory, Verb};
+use seedbed_planner::names::is_volume_of;
 use seedbed_simulated_apiserver::Change;
 use serde_json::Value;
 use state::State;
@@ -66,13 +67,14 @@ impl InvariantChecker {
         }
     }
 
-    /// Returns true if the name or UID belongs to a cluster or machine whose resources were retained.
-    pub(crate) fn is_retained(&self, name_or_uid: &str) -> bool {
+    /// Returns true if the volume belongs to a cluster or machine whose resources were retained.
+    pub(crate) fn is_retained(&self, volume: &str) -> bool {
         let state = self.lock();
-        let of_machine = state.machines.iter().any(|(machine, cluster)| {
-            name_or_uid.contains(machine.as_str()) && state.retained.contains(cluster)
-        });
-        of_machine || state.retained.iter().any(|uid| name_or_uid.contains(uid.as_str()))
+        let of_machine = state
+            .machines
+            .iter()
+            .any(|(machine, cluster)| state.retained.contains(cluster) && is_volume_of(volume, machine));
+        of_machine || state.retained.iter().any(|uid| is_volume_of(volume, uid))
     }
 
     /// Returns the beginning of a secret that the text contains, if any.

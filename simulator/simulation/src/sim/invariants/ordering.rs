@@ -1,6 +1,7 @@
 //! The operator deletes nothing that a running domain uses.
 
 use seedbed_hypervisor::{DomainInfo, Inventory, Owner, PowerState, Verb};
+use seedbed_planner::names::is_volume_of;
 
 use crate::call::Call;
 
@@ -16,7 +17,7 @@ pub(crate) fn order_violation(call: &Call, contents: &Inventory) -> Option<Strin
         Verb::DeleteVolume => {
             let is_its = |owner: &Owner| {
                 let machine = owner.machine_uid.as_deref();
-                machine.is_some_and(|uid| !uid.is_empty() && call.object.contains(uid))
+                machine.is_some_and(|uid| is_volume_of(&call.object, uid))
             };
             domain_of(&is_its).map(|name| format!("deletes a volume while its domain {name} runs"))
         }

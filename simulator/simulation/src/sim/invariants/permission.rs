@@ -1,6 +1,7 @@
 //! The operator destroys nothing on a host that a user has not given up, and creates nothing that is being deleted.
 
 use seedbed_hypervisor::{Inventory, Owner, Verb};
+use seedbed_planner::names::is_volume_of;
 
 use super::state::State;
 use super::{GRACE_PERIOD, InvariantChecker, data};
@@ -57,7 +58,7 @@ impl InvariantChecker {
             }
             Verb::DeleteVolume => volume_deletion(&call.object, contents, state, stays).or_else(|| {
                 let (machine, cluster) =
-                    state.machines.iter().find(|(uid, _)| call.object.contains(uid.as_str()))?;
+                    state.machines.iter().find(|(uid, _)| is_volume_of(&call.object, uid))?;
                 let problem = state.final_snapshots.disk_deletion(&call.object, machine, contents, objects);
                 // The snapshot of a restore takes the place of a final one.
                 problem.filter(|_| !data::is_copy(&call.object) && !state.data.is_replaced(cluster, now))
@@ -130,7 +131,7 @@ fn volume_deletion(
     if data::is_copy(volume) {
         return state.data.copy_deletion(volume);
     }
-    match state.machines.iter().find(|(uid, _)| volume.contains(uid.as_str())) {
+    match state.machines.iter().find(|(uid, _)| is_volume_of(volume, uid)) {
         None => Some("deletes a volume that belongs to no machine".to_owned()),
         Some((uid, _)) if stays("DevMachine", uid) => {
             Some("deletes a volume of a machine that is not being deleted".to_owned())

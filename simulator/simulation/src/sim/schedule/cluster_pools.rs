@@ -89,6 +89,7 @@ impl Schedule {
             // It deletes the cluster of a claim.
             collects_garbage: true,
             shares_hosts: false,
+            has_containers: false,
             latency: LatencyProfile::random_with_cluster_pools(rng),
             actions,
             length,
