@@ -8,7 +8,7 @@ use seedbed_simulation::runner::{BatchRun, SingleRun};
 const USAGE: &str = "usage:
   seedbed-sim run [--seeds N] [--from S] [--jobs J] [--cluster-pools]
       simulate N random seeds from S, J at a time
-      --cluster-pools      with schedules of cluster pools and claims
+      --cluster-pools      with cluster pools and claims in every run
   seedbed-sim one S [--cluster-pools] [--only 1,2,…] [--calm] [--script] [--log] [--operator-log]
       simulate one random seed
       --only      perform only these actions of the schedule

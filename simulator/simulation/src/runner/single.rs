@@ -72,8 +72,7 @@ impl SingleRun {
     pub fn run(&self) -> bool {
         entropy::seed_thread(self.seed);
         let logs = Logs::capture();
-        let draw = if self.has_cluster_pools { Schedule::with_cluster_pools } else { Schedule::random };
-        let schedule = draw(self.seed);
+        let schedule = Schedule::random(self.seed, self.has_cluster_pools);
         let keep = |index: usize| self.only.as_ref().is_none_or(|only| only.contains(&index));
         let outcome = sim::run(self.seed, &schedule.only(keep, !self.without_latency), &logs);
         if self.print_schedule {

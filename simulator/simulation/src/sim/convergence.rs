@@ -31,8 +31,10 @@ const IDLE_CHECKS: u64 = 60;
 impl SimulationRun {
     /// Stops all faults and compares the final state with that of a reference run.
     pub(crate) async fn check_convergence(&mut self) -> Result<(), String> {
+        self.remove_limits_of_cluster_pools()?;
         self.stop_faults();
         self.wait_until_idle().await?;
+        self.delete_cluster_pools().await?;
         // A token that was created while the operator's clock was ahead expires later than others.
         if let Some(end) = normalized_state::last_token_expiry(&self.env) {
             let left = end.duration_since(self.env.now());

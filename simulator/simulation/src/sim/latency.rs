@@ -43,12 +43,10 @@ impl LatencyProfile {
         }
     }
 
-    pub(crate) fn random_with_cluster_pools(rng: &mut Rng) -> Self {
-        let mut profile = Self::random(rng);
+    pub(crate) fn add_cluster_pools(&mut self, rng: &mut Rng) {
         for kind in CLUSTER_POOL_KINDS {
-            profile.watches.insert(kind, rng.choose(&WATCH_DELAYS).copied().unwrap_or_default());
+            self.watches.insert(kind, rng.choose(&WATCH_DELAYS).copied().unwrap_or_default());
         }
-        profile
     }
 
     /// Returns the delay of a request or response.

@@ -129,7 +129,6 @@ async fn simulate(seed: u64, schedule: &Schedule, logs: &Logs) -> (Option<String
     };
     let problem = match run.run_schedule(schedule).await {
         Some(problem) => Some(problem),
-        None if schedule.has_cluster_pools => run.check_convergence_of_cluster_pools().await.err(),
         None => run.check_convergence().await.err(),
     };
     let leaked = run.invariants.secret_in(&logs.text());

@@ -23,6 +23,9 @@ pub(crate) const CLONE: usize = 3;
 /// Names of the possible node pools, and their clusters.
 pub(crate) const POOLS: [(&str, &str); 4] = [("a-w", "a"), ("b-w", "b"), ("c-w", "c"), ("a-x", "a")];
 
+/// Claims and volumes need clusters that are Ready, so a schedule with them lasts at least this long.
+const MIN_LENGTH_OF_FEATURES: Duration = Duration::from_mins(5);
+
 /// A schedule of actions and faults, and the properties of its environment.
 #[derive(Debug, Clone)]
 #[allow(clippy::struct_excessive_bools, reason = "the properties of an environment are independent")]
@@ -43,7 +46,6 @@ pub struct Schedule {
     pub(crate) length: Duration,
     /// True if there is a newer release, to which clusters are upgraded.
     pub(crate) upgrades: bool,
-    pub(crate) has_cluster_pools: bool,
 }
 
 /// An action at a point in time.
@@ -155,8 +157,21 @@ impl fmt::Display for ScheduledAction {
 }
 
 impl Schedule {
-    /// Draws the schedule of a random seed.
-    pub fn random(seed: u64) -> Self {
+    /// Draws the schedule of a random seed. Without `needs_cluster_pools`, one in four has cluster pools.
+    pub fn random(seed: u64, needs_cluster_pools: bool) -> Self {
+        let mut pools = Rng::new(seed).derive("cluster pools");
+        let has_cluster_pools = pools.with_probability(250_000) || needs_cluster_pools;
+        let mut schedule = Self::of_clusters(seed);
+        if has_cluster_pools {
+            schedule.length = schedule.length.max(MIN_LENGTH_OF_FEATURES);
+            schedule.add_cluster_pools(&mut pools);
+        }
+        schedule.actions.sort_by_key(|action| action.at);
+        schedule
+    }
+
+    /// Draws what happens to the clusters that users create themselves, and the faults.
+    fn of_clusters(seed: u64) -> Self {
         let mut rng = Rng::new(seed).derive("script");
         let clusters = 1 + usize::try_from(rng.below(3)).unwrap_or_default();
         let hosts = 1 + usize::try_from(rng.below(2)).unwrap_or_default();
@@ -210,7 +225,6 @@ impl Schedule {
         }
         actions.extend(rehearsed_failures(&mut Rng::new(seed).derive("rehearsed failures"), length));
         actions.extend(seed_cluster_faults(&mut Rng::new(seed).derive("seed cluster"), clusters, length));
-        actions.sort_by_key(|action| action.at);
         Self {
             hosts,
             election: rng.with_probability(400_000),
@@ -221,7 +235,6 @@ impl Schedule {
             actions,
             length,
             upgrades,
-            has_cluster_pools: false,
         }
     }
 

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::SimulationRun;
 use super::convergence::{has_ended, reason};
 use super::queries::{owner, path, uid};
+use super::schedule::CLUSTERS;
 use crate::NAMESPACE;
 use crate::environment::condition;
 
@@ -95,7 +96,10 @@ impl SimulationRun {
             match reason(&cluster, "Stalled") {
                 Some("NotInitialized" | "MachineLost" | "WaitingForReplacement") => {
                     self.delete("DevCluster", &cluster);
-                    self.clusters_to_recreate.push((name.to_owned(), cluster["spec"].clone()));
+                    // A cluster pool replaces its members itself.
+                    if CLUSTERS.contains(&name) {
+                        self.clusters_to_recreate.push((name.to_owned(), cluster["spec"].clone()));
+                    }
                 }
                 Some("AllocationsUnusable") => {
                     self.restore_backup(&cluster, &format!("{name}-allocations"));

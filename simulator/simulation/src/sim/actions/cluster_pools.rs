@@ -64,7 +64,7 @@ impl SimulationRun {
     }
 
     /// Leaves each host that many GiB for machines.
-    pub(crate) fn limit_memory(&self, gib: u64) {
+    fn limit_memory(&self, gib: u64) {
         let reserved = (self.env.settings().memory_bytes >> 30).saturating_sub(gib);
         for host in self.env.hosts().keys() {
             let spec = json!({"reservedMemory": format!("{reserved}Gi")});

@@ -1,4 +1,6 @@
-//! The end of a run with cluster pools. It has no reference run, because the names of members depend on the course of events.
+//! The end of a run with cluster pools.
+
+use std::time::Duration;
 
 use seedbed_planner::names;
 use serde_json::{Value, json};
@@ -8,14 +10,12 @@ use crate::sim::SimulationRun;
 use crate::sim::queries::{is_ready_and_current, name, owner, path, uid};
 use crate::sim::schedule::CLUSTERS;
 
-/// More GiB than all machines of a run need.
-const ENOUGH_MEMORY: u64 = 128;
-
 impl SimulationRun {
-    /// Stops all faults, and checks that the cluster pools fill, that all claims are served, and that deleting both leaves nothing.
-    pub(crate) async fn check_convergence_of_cluster_pools(&mut self) -> Result<(), String> {
-        self.limit_memory(ENOUGH_MEMORY);
+    /// Removes what keeps cluster pools from filling, and what would end claims.
+    pub(super) fn remove_limits_of_cluster_pools(&self) -> Result<(), String> {
+        let reserved_memory = crate::objects::host("any", "10.64.0.0/16")["spec"]["reservedMemory"].take();
         for (kind, spec) in [
+            ("HypervisorHost", json!({"reservedMemory": reserved_memory})),
             ("ClusterPool", json!({"running": null, "maxSize": null})),
             ("ClusterClaim", json!({"lifetime": null})),
         ] {
@@ -23,15 +23,25 @@ impl SimulationRun {
                 self.env.patch_spec(kind, name(&object), &spec).map_err(|error| error.message)?;
             }
         }
-        self.stop_faults();
-        self.wait_until_idle().await?;
-        self.env.note("=== the user deletes everything");
-        let mut own = self.env.list("DevCluster");
-        own.retain(|cluster| CLUSTERS.contains(&name(cluster)));
-        for object in [self.env.list("ClusterPool"), self.env.list("ClusterClaim"), own].concat() {
+        Ok(())
+    }
+
+    /// The reference run has none, because the names of members depend on the course of events.
+    pub(super) async fn delete_cluster_pools(&mut self) -> Result<(), String> {
+        let objects = [self.env.list("ClusterPool"), self.env.list("ClusterClaim")].concat();
+        if objects.is_empty() {
+            return Ok(());
+        }
+        for object in objects {
             self.delete(object["kind"].as_str().unwrap_or_default(), &object);
         }
-        self.wait_until_nothing_is_left().await
+        self.invariants.check_user_changes();
+        self.advance_time(Duration::from_mins(10)).await;
+        self.check_invariants()?;
+        match self.env.list("DevCluster").iter().find(|cluster| !CLUSTERS.contains(&name(cluster))) {
+            Some(member) => Err(format!("a cluster outlives its pool or its claim: {}", name(member))),
+            None => Ok(()),
+        }
     }
 
     /// Returns true if each cluster pool has its size, and each claim has its cluster or says correctly why it has none.

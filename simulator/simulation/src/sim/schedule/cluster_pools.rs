@@ -1,14 +1,13 @@
-//! Draws schedules with cluster pools and claims. They have the faults of all other schedules, and more on the way of a claim.
+//! Adds cluster pools and claims to a schedule, with faults on the way of a claim.
 
 use std::time::Duration;
 
 use seedbed_simulated_apiserver::Propagation;
 
 use super::lifecycle::propagation;
-use super::{Action, Schedule, ScheduledAction, calls, hosts_and_guests, operator, watches};
+use super::{Action, Schedule, ScheduledAction};
 use crate::Rng;
 use crate::sim::fault_rules::{CLUSTER_POOL_KINDS, CallMatcher, FaultRule};
-use crate::sim::latency::LatencyProfile;
 
 /// The first cluster pool, which gets most of the claims, and another one.
 const NAMES: [&str; 4] = ["p", "p", "p", "q"];
@@ -64,38 +63,22 @@ pub(crate) enum ClusterPoolAction {
 }
 
 impl Schedule {
-    /// Draws the schedule of a random seed for a run with cluster pools.
-    pub fn with_cluster_pools(seed: u64) -> Self {
-        let rng = &mut Rng::new(seed).derive("cluster pools");
-        let length = OPENING + rng.duration_between(Duration::from_mins(3), Duration::from_mins(10));
-        let mut actions = opening(rng);
+    pub(super) fn add_cluster_pools(&mut self, rng: &mut Rng) {
+        self.actions.extend(opening(rng));
         for _ in 0..2 + rng.below(3) {
-            let at = rng.duration_between(OPENING, length);
-            actions.extend(concurrent_claims(rng, at));
+            let at = rng.duration_between(OPENING, self.length);
+            self.actions.extend(concurrent_claims(rng, at));
         }
-        for draw in [user, user, on_the_way_of_claims, operator, calls, watches, hosts_and_guests] {
+        for draw in [user, user, on_the_way_of_claims] {
             let most = rng.choose(&[2, 6, 10]).copied().unwrap_or_default();
             for _ in 0..rng.below(most + 1) {
-                actions.push(ScheduledAction {
-                    at: rng.duration_between(OPENING, length),
-                    action: draw(rng, 1),
-                });
+                let at = rng.duration_between(OPENING, self.length);
+                self.actions.push(ScheduledAction { at, action: draw(rng) });
             }
         }
-        actions.sort_by_key(|action| action.at);
-        Self {
-            hosts: if rng.with_probability(300_000) { 2 } else { 1 },
-            election: rng.with_probability(400_000),
-            // It deletes the cluster of a claim.
-            collects_garbage: true,
-            shares_hosts: false,
-            has_containers: false,
-            latency: LatencyProfile::random_with_cluster_pools(rng),
-            actions,
-            length,
-            upgrades: false,
-            has_cluster_pools: true,
-        }
+        self.latency.add_cluster_pools(rng);
+        // It deletes the cluster of a claim.
+        self.collects_garbage = true;
     }
 }
 
@@ -127,10 +110,10 @@ fn concurrent_claims(rng: &mut Rng, at: Duration) -> Vec<ScheduledAction> {
     actions
 }
 
-fn user(rng: &mut Rng, _: usize) -> Action {
+fn user(rng: &mut Rng) -> Action {
     use ClusterPoolAction as A;
     let (name, which, size) = (name(rng), rng.next_u64(), rng.below(3));
-    Action::ClusterPool(match rng.below(19) {
+    Action::ClusterPool(match rng.below(17) {
         0 | 1 => A::Create { name: NAMES[3], size, has_worker: false },
         2 => A::Create { name, size, has_worker: true },
         3..=5 => A::Resize {
@@ -146,13 +129,11 @@ fn user(rng: &mut Rng, _: usize) -> Action {
         10..=12 => A::DeleteClaim(which, propagation(rng)),
         13 => A::DeleteClaimedCluster(which),
         14 => A::ClearClaimStatus(which),
-        15 | 16 => A::LimitMemory(4 + 2 * rng.below(6)),
-        17 => return Action::CreateCluster(0, which),
-        _ => return Action::DeleteCluster(0, Propagation::Background),
+        _ => A::LimitMemory(4 + 2 * rng.below(12)),
     })
 }
 
-fn on_the_way_of_claims(rng: &mut Rng, _: usize) -> Action {
+fn on_the_way_of_claims(rng: &mut Rng) -> Action {
     let kinds = [CLUSTER_POOL_KINDS, ["devclusters", "nodepools"]].concat();
     let kind = rng.choose(&kinds).copied().unwrap_or_default();
     let (plural, method) = rng.choose(&WRITES).copied().unwrap_or(WRITES[0]);
