@@ -349,6 +349,13 @@ impl Environment {
         self.list_kind(&self.kind(kind))
     }
 
+    /// Lists the objects of a kind without those in the operator's own namespace, which outlive all clusters.
+    pub(crate) fn list_in_namespace(&self, kind: &str) -> Vec<Value> {
+        let mut objects = self.list(kind);
+        objects.retain(|object| object["metadata"]["namespace"] == NAMESPACE);
+        objects
+    }
+
     /// Lists the events (`events.k8s.io`) in the seed cluster.
     pub fn events(&self) -> Vec<Value> {
         // The core group has a kind with the same name.

@@ -2,6 +2,7 @@
 
 mod cluster_pools;
 mod lifecycle;
+mod volumes;
 
 use std::time::Duration;
 
@@ -160,6 +161,9 @@ impl SimulationRun {
             Action::RunPods(cluster, number) => self.run_pods(CLUSTERS[*cluster], *number),
             Action::Lifecycle(action) => self.execute_lifecycle(action),
             Action::ClusterPool(action) => self.execute_on_cluster_pools(action),
+            Action::Volume(action) => {
+                self.execute_on_volumes(*action);
+            }
             Action::KillOperator => {
                 if let Some(operator) = self.operators.first() {
                     operator.kill();
@@ -206,6 +210,11 @@ impl SimulationRun {
             Action::LoseMachine(which) => {
                 if let Some(name) = self.nth_machine(*which) {
                     self.lose_machine(&name);
+                }
+            }
+            Action::LoseAllMachines(cluster) => {
+                for machine in self.of_cluster("DevMachine", *cluster) {
+                    self.lose_machine(super::queries::name(&machine));
                 }
             }
             Action::CrashMachine(which) => {
@@ -492,6 +501,10 @@ impl SimulationRun {
             Recovery::ResumeMachine(of, domain) => host(of).simulated.set_suspended(domain, false),
             Recovery::StartAgent(of, domain) => host(of).machines.set_agent_unresponsive(domain, false),
             Recovery::ReconnectMachine(of, domain) => host(of).machines.set_isolated(domain, false),
+            Recovery::EndHang(of, domain) => {
+                host(of).machines.set_hanging(domain, false);
+                self.return_nodes_to_service();
+            }
             Recovery::ReconnectCluster(address) => self.env.set_partitioned(*address, false),
             Recovery::EmptyStoragePool(name) => host(name).simulated.set_pool_full(false),
         }
@@ -525,6 +538,7 @@ impl SimulationRun {
             self.run_due_recoveries(false);
             self.supervise();
             self.recreate_deleted();
+            self.run_storage_controllers();
             self.invariants.check_ready_conditions();
         }
     }
@@ -537,6 +551,7 @@ pub(crate) enum Recovery {
     ReconnectHost(String),
     ResumeMachine(String, String),
     StartAgent(String, String),
+    EndHang(String, String),
     ReconnectMachine(String, String),
     ReconnectCluster(std::net::Ipv4Addr),
     EmptyStoragePool(String),

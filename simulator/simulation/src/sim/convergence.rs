@@ -2,6 +2,7 @@
 //! without faults.
 
 mod cluster_pools;
+mod volumes;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +36,7 @@ impl SimulationRun {
         self.stop_faults();
         self.wait_until_idle().await?;
         self.delete_cluster_pools().await?;
+        self.check_and_delete_volumes().await?;
         // A token that was created while the operator's clock was ahead expires later than others.
         if let Some(end) = normalized_state::last_token_expiry(&self.env) {
             let left = end.duration_since(self.env.now());
@@ -89,6 +91,9 @@ impl SimulationRun {
         self.run_due_recoveries(true);
         for host in self.env.hosts().values() {
             host.machines.clear_job_failures();
+            for domain in host.simulated.inventory_snapshot().domains {
+                host.machines.set_dies_when_frozen(&domain.name, false);
+            }
         }
         for machine in self.env.list("DevMachine") {
             let name = path(&machine, &["metadata", "name"]).unwrap_or_default();
@@ -291,7 +296,7 @@ impl SimulationRun {
     fn leftovers(&self) -> String {
         let mut text = String::new();
         for kind in ["ClusterUpgrade", "DevCluster", "NodePool", "DevMachine", "Secret", "ConfigMap"] {
-            for object in self.env.list(kind) {
+            for object in self.env.list_in_namespace(kind) {
                 text += &format!("  {kind} {}\n", object["metadata"]["name"]);
             }
         }

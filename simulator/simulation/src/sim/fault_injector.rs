@@ -211,7 +211,13 @@ impl Interceptor for FaultInjector {
     }
 
     fn after_call(&self, call: &Call, answer: &str) {
-        if call.changes && call.host_verb != Some(Verb::AgentCommand) && !call.object.contains("/leases") {
+        // Events expire, so the operator offers that of a Pending claim again. That changes nothing while it exists.
+        let is_known_event = call.object.ends_with("/events") && answer == "409";
+        if call.changes
+            && call.host_verb != Some(Verb::AgentCommand)
+            && !call.object.contains("/leases")
+            && !is_known_event
+        {
             self.lock().changes += 1;
         }
         if let Some(invariants) = self.invariants.get() {

@@ -10,6 +10,7 @@ mod latency;
 mod normalized_state;
 mod queries;
 mod schedule;
+pub mod storage;
 mod user;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +57,8 @@ pub(crate) struct SimulationRun {
     names: u32,
     /// When all faults were stopped, at the end of the run.
     faults_ended: Option<jiff::Timestamp>,
+    /// When Kubernetes' controllers next look at the storage objects; none until a user asks for a volume.
+    next_storage_sync: Option<Duration>,
     rng: Rng,
 }
 
@@ -125,6 +128,7 @@ async fn simulate(seed: u64, schedule: &Schedule, logs: &Logs) -> (Option<String
         replaced: BTreeSet::new(),
         names: 0,
         faults_ended: None,
+        next_storage_sync: None,
         rng: rng.derive("restarts"),
     };
     let problem = match run.run_schedule(schedule).await {

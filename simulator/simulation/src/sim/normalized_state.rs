@@ -21,7 +21,7 @@ pub(crate) fn collect(env: &Environment) -> Vec<String> {
     }
     lines.extend(env.list("DevMachine").iter().map(machine));
     for kind in ["Secret", "ConfigMap"] {
-        lines.extend(env.list(kind).iter().map(|object| stored_object(kind, object)));
+        lines.extend(env.list_in_namespace(kind).iter().map(|object| stored_object(kind, object)));
     }
     for (name, host) in env.hosts() {
         let contents = host.simulated.inventory_snapshot();

@@ -3,6 +3,7 @@
 
 mod cluster_pools;
 mod lifecycle;
+mod volumes;
 
 use std::fmt;
 use std::time::Duration;
@@ -11,6 +12,7 @@ pub(crate) use cluster_pools::ClusterPoolAction;
 pub(crate) use lifecycle::{KINDS, LifecycleAction};
 use seedbed_simulated_apiserver::Propagation;
 use seedbed_simulated_machines::Failure;
+pub(crate) use volumes::{VolumeAction, VolumeRequest};
 
 use super::fault_rules::{CallMatcher, FaultRule};
 use super::latency::LatencyProfile;
@@ -77,6 +79,8 @@ pub(crate) enum Action {
     RecoverEtcd(usize),
     /// Deletes the domain and the volumes of a node on its host.
     LoseMachine(u64),
+    /// Does that with all nodes of a cluster.
+    LoseAllMachines(usize),
     SetPaused(usize, bool),
     SetDeletionPolicy(usize, bool),
     DeleteCluster(usize, Propagation),
@@ -121,6 +125,7 @@ pub(crate) enum Action {
     CreateForeignResource(u64, usize),
     Lifecycle(LifecycleAction),
     ClusterPool(ClusterPoolAction),
+    Volume(VolumeAction),
     KillOperator,
     StartOperator,
     StopOperator,
@@ -180,6 +185,9 @@ impl Schedule {
         let has_snapshots = snapshots.with_probability(400_000);
         // A snapshot, its restore and the way back take about ten minutes.
         let length = if has_snapshots { length + Duration::from_mins(15) } else { length };
+        let mut of_volumes = Rng::new(seed).derive("volumes");
+        let has_volumes = of_volumes.with_probability(500_000);
+        let length = if has_volumes { length.max(MIN_LENGTH_OF_FEATURES) } else { length };
         let mut actions =
             if has_snapshots { lifecycle::draw(&mut snapshots, clusters, length) } else { Vec::new() };
         if has_snapshots && snapshots.with_probability(600_000) {
@@ -215,10 +223,17 @@ impl Schedule {
             actions.extend(replaced_workers(rng, clusters, length));
         }
         actions.extend(scaled_control_planes(&mut Rng::new(seed).derive("control planes"), clusters, length));
+        if has_volumes {
+            actions.extend(volumes::draw(&mut of_volumes, clusters, length));
+        }
         // Only the status shows that a machine without a disk once had one.
         if actions.iter().any(|scheduled| matches!(scheduled.action, Action::ClearAllStatuses(_))) {
             actions.retain(|scheduled| {
-                !matches!(scheduled.action, Action::Lifecycle(LifecycleAction::LoseControlPlane(_, true)))
+                !matches!(
+                    scheduled.action,
+                    Action::Lifecycle(LifecycleAction::LoseControlPlane(_, true))
+                        | Action::LoseAllMachines(_)
+                )
             });
         } else {
             actions.extend(replacements(&mut Rng::new(seed).derive("replacements"), clusters, length));

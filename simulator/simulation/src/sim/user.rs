@@ -5,6 +5,7 @@ mod snapshots;
 use jiff::{SignedDuration, Timestamp};
 use seedbed_hypervisor::{DISK_COPY_SUFFIX, Owner};
 use seedbed_planner::names::{container_of_volume, is_volume_of, machine_of_volume};
+use seedbed_planner::volumes::cluster_of_volume;
 use seedbed_simulated_apiserver::Preconditions;
 use serde_json::{Value, json};
 
@@ -27,7 +28,8 @@ impl SimulationRun {
             let contents = host.simulated.inventory_snapshot();
             let object = self.env.get("HypervisorHost", name).unwrap_or_default();
             let orphans = object["status"]["orphans"].as_array().into_iter().flatten();
-            let orphaned: Vec<&str> = orphans.filter_map(|orphan| path(orphan, &["ownerUid"])).collect();
+            let orphaned: Vec<&str> =
+                orphans.clone().filter_map(|orphan| path(orphan, &["ownerUid"])).collect();
             let is_foreign = |owner: &Option<Owner>| {
                 owner.as_ref().is_none_or(|o| {
                     let uid = o.machine_uid.as_ref().unwrap_or(&o.cluster_uid);
@@ -43,9 +45,11 @@ impl SimulationRun {
             for volume in &contents.volumes {
                 let ours = volume.name.starts_with("seedbed-base-")
                     || volume.name.ends_with(DISK_COPY_SUFFIX)
+                    || cluster_of_volume(&volume.name).is_some()
                     || machine_of_volume(&volume.name).is_some()
                     || container_of_volume(&volume.name).is_some();
-                let is_orphaned = orphaned.iter().any(|uid| is_volume_of(&volume.name, uid));
+                let is_orphaned = orphaned.iter().any(|uid| is_volume_of(&volume.name, uid))
+                    || orphans.clone().any(|orphan| orphan["name"] == volume.name);
                 if !ours || is_orphaned || self.invariants.is_retained(&volume.name) {
                     host.simulated.remove_volume(&volume.name);
                 }
@@ -59,7 +63,7 @@ impl SimulationRun {
 
     /// Deletes the Secrets of retained clusters that no longer exist, and those that prevent a new cluster.
     fn delete_retained_secrets(&self) {
-        for secret in self.env.list("Secret") {
+        for secret in self.env.list_in_namespace("Secret") {
             let name = path(&secret, &["metadata", "name"]).unwrap_or_default();
             let cluster = path(&secret, &["metadata", "labels", "seedbed.dev/cluster"]).unwrap_or_default();
             let is_in_the_way = |cluster: &Value| {

@@ -172,7 +172,7 @@ impl SimulationRun {
         format!("{}-{:02}", CLUSTERS[cluster], self.names)
     }
 
-    fn of_cluster(&self, kind: &str, cluster: usize) -> Vec<Value> {
+    pub(super) fn of_cluster(&self, kind: &str, cluster: usize) -> Vec<Value> {
         let mut all = self.env.list(kind);
         all.retain(|object| object["spec"]["clusterRef"]["name"] == CLUSTERS[cluster]);
         all

@@ -1,10 +1,12 @@
-//! With `deletionPolicy: Snapshot`, the deletion of a cluster or a pool costs no disk that was not copied since.
+//! With `deletionPolicy: Snapshot`, the deletion of a cluster or a pool costs no disk or volume that was not copied since.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedbed_hypervisor::Inventory;
 use seedbed_planner::names;
+use seedbed_planner::volumes::Handle;
 use seedbed_simulated_apiserver::Event;
+use serde_json::Value;
 
 use super::data::is_copy;
 use crate::sim::queries::{Objects, is_being_deleted, owner, uid};
@@ -16,6 +18,8 @@ pub struct FinalSnapshots {
     /// The nodes that wait for a copy, with their clusters, by UID.
     unsaved: BTreeMap<String, String>,
     copies: BTreeSet<String>,
+    /// The volumes that were copied since the deletion of a cluster with the policy began, by its UID.
+    saved_volumes: BTreeMap<String, BTreeSet<Handle>>,
 }
 
 impl FinalSnapshots {
@@ -31,12 +35,16 @@ impl FinalSnapshots {
         let Some(cluster) = cluster else { return };
         if cluster["spec"]["deletionPolicy"] != "Snapshot" {
             self.unsaved.retain(|_, of| of != uid(cluster));
+            self.saved_volumes.remove(uid(cluster));
             return;
         }
         self.clusters.insert(uid(cluster).to_owned());
         // The pools of a deleted cluster share its snapshot.
         let is_new = event.before.as_ref().is_some_and(|before| !is_being_deleted(before));
         if is_new && is_being_deleted(object) && (kind == "DevCluster" || !is_being_deleted(cluster)) {
+            if kind == "DevCluster" && cluster["status"]["initialized"] == true {
+                self.saved_volumes.insert(uid(cluster).to_owned(), BTreeSet::new());
+            }
             let nodes = objects.all("DevMachine").filter(|machine| {
                 owner(machine, kind).as_deref() == Some(uid(object))
                     && machine["status"]["bootstrap"]["phase"] == "Succeeded"
@@ -50,8 +58,23 @@ impl FinalSnapshots {
         for copy in contents.volumes.iter().filter(|volume| volume.complete && is_copy(&volume.name)) {
             if self.copies.insert(copy.name.clone()) {
                 self.unsaved.retain(|machine, _| !copy.name.contains(&names::container_id(machine)));
+                for saved in self.saved_volumes.values_mut() {
+                    saved.extend(Handle::of_copy(&copy.name));
+                }
             }
         }
+    }
+
+    /// Returns the violation if the operator must not delete this volume with its cluster. While that has machines, a claim may have asked.
+    pub fn volume_deletion(&self, handle: &Handle, cluster: &Value, objects: &Objects<'_>) -> Option<String> {
+        let saved = self.saved_volumes.get(uid(cluster))?;
+        let has_machines = objects
+            .all("DevMachine")
+            .any(|machine| machine["spec"]["clusterRef"]["name"] == cluster["metadata"]["name"]);
+        if saved.contains(handle) || has_machines || objects.by_plural("namespaces").any(is_being_deleted) {
+            return None;
+        }
+        Some("deletes a volume that the final snapshot lacks".to_owned())
     }
 
     /// Returns the violation if the operator must not delete this volume of a machine.

@@ -92,6 +92,10 @@ pub(super) fn ownerless_secret(
     now: Duration,
     state: &State,
 ) -> Option<String> {
+    // The CA for Ingresses, in the operator's own namespace, belongs to all clusters.
+    if event.object["metadata"]["namespace"] != crate::NAMESPACE {
+        return None;
+    }
     // The finalizer of a snapshot deletes its Secret.
     let is_owned = owner(&event.object, "DevCluster").is_some()
         || name(&event.object).starts_with("snapshot-")

@@ -18,6 +18,8 @@ mod replicas;
 mod secrets;
 mod state;
 mod status;
+mod volume_history;
+mod volumes;
 mod write_ahead;
 
 use std::sync::Arc;
@@ -26,6 +28,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 use seedbed_hypervisor::{Inventory, Verb};
 use seedbed_planner::names::is_volume_of;
+use seedbed_planner::volumes::volume_prefix;
 use seedbed_simulated_apiserver::Change;
 use serde_json::Value;
 use state::State;
@@ -74,7 +77,11 @@ impl InvariantChecker {
             .machines
             .iter()
             .any(|(machine, cluster)| state.retained.contains(cluster) && is_volume_of(volume, machine));
-        of_machine || state.retained.iter().any(|uid| is_volume_of(volume, uid))
+        of_machine
+            || state
+                .retained
+                .iter()
+                .any(|uid| is_volume_of(volume, uid) || volume.starts_with(&volume_prefix(uid)))
     }
 
     /// Returns the beginning of a secret that the text contains, if any.
@@ -123,6 +130,7 @@ impl InvariantChecker {
             if call.is_late && leftovers::is_creation(call) {
                 state.created_late.insert(call.object.clone(), self.env.elapsed());
             }
+            state.volumes.remember(call);
             state.violation_if_ok = ownership::foreign_object(call, &contents)
                 .or_else(|| leftovers::creation_without_machine(call, &objects, &state));
             ordering::order_violation(call, &contents)

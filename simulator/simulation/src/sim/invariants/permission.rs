@@ -2,6 +2,7 @@
 
 use seedbed_hypervisor::{Inventory, Owner, Verb};
 use seedbed_planner::names::is_volume_of;
+use seedbed_planner::volumes::cluster_of_volume;
 
 use super::state::State;
 use super::{GRACE_PERIOD, InvariantChecker, data};
@@ -9,6 +10,7 @@ use crate::call::Call;
 use crate::sim::queries::{Objects, is_being_deleted, path};
 
 impl InvariantChecker {
+    #[allow(clippy::too_many_lines, reason = "one arm for each call")]
     pub fn before_host_change(
         &self,
         call: &Call,
@@ -40,6 +42,12 @@ impl InvariantChecker {
             {
                 None
             }
+            // Nothing else takes a volume from a container machine that does not answer.
+            Verb::DestroyDomain
+                if self.env.settings().has_containers && state.volumes.holders.contains(&call.object) =>
+            {
+                None
+            }
             Verb::DestroyDomain | Verb::UndefineDomain => {
                 if stays("DevMachine", machine) {
                     return Some("removes the domain of a machine that is not being deleted".to_owned());
@@ -55,6 +63,10 @@ impl InvariantChecker {
                 }
                 (!state.machines.contains_key(machine))
                     .then(|| "removes a domain that belongs to no machine".to_owned())
+            }
+            Verb::AttachVolume => self.second_writer(call, objects, contents, state),
+            Verb::DeleteVolume if cluster_of_volume(&call.object).is_some() => {
+                self.lost_volume(&call.object, objects, contents, state)
             }
             Verb::DeleteVolume => volume_deletion(&call.object, contents, state, stays).or_else(|| {
                 let (machine, cluster) =
@@ -98,7 +110,6 @@ impl InvariantChecker {
             | Verb::UploadVolume
             | Verb::AttachDisk
             | Verb::DetachDisk
-            | Verb::AttachVolume
             | Verb::DetachVolume
             | Verb::AgentCommand
             | Verb::ShutdownDomain

@@ -12,6 +12,7 @@ use super::data::Data;
 use super::final_snapshots::FinalSnapshots;
 use super::members::Members;
 use super::secrets::Secrets;
+use super::volume_history::VolumeHistory;
 use crate::sim::queries::{Objects, name, owner, path, uid};
 
 #[derive(Default)]
@@ -38,6 +39,7 @@ pub struct State {
     pub secrets: Secrets,
     pub data: Data,
     pub final_snapshots: FinalSnapshots,
+    pub volumes: VolumeHistory,
     pub members: Members,
     pub claims: Claims,
     /// By the UID of a cluster that hibernates, or of a restore that has started: the cluster's name, and when that has ended.

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use seedbed_simulation::harness::{is_ready, list_in_child};
+use seedbed_simulation::sim::storage::{ATTACHMENTS, CLAIMS, CONTENTS, Storage, VOLUMES, claim};
 use serde_json::{Value, json};
 
 use super::crash_during;
 use super::run::{ScenarioRun, run};
 use super::scenarios::Scenario;
-use crate::volumes::child::{self, ATTACHMENTS, CLAIMS, CONTENTS, VOLUMES};
+use crate::volumes::child;
 
 const SCENARIO: Scenario =
     Scenario { name: "volumes", prepare: |_| {}, perform: |run| volumes(run).boxed_local() };
@@ -33,7 +34,7 @@ fn create_attach_expand_copy_and_delete_volumes() {
 async fn until_field(run: &mut ScenarioRun, plural: &str, pointer: &str, value: impl Into<Value>) {
     let value = value.into();
     run.until(&format!("{plural}{pointer} is {value}"), async |env| {
-        child::bind(env);
+        Storage::of_demo(env).bind();
         list_in_child(env, plural).iter().any(|object| object.pointer(pointer) == Some(&value))
     })
     .await;
@@ -45,33 +46,33 @@ async fn volumes(run: &mut ScenarioRun) {
     run.until("Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
     run.advance(Duration::from_mins(1)).await;
 
-    let mut claim = child::claim("data", "plain");
-    claim["metadata"]["annotations"]["volume.kubernetes.io/selected-node"] = "deleted".into();
-    child::create_claim(env, claim);
+    let mut data = claim("data", "plain");
+    data["metadata"]["annotations"]["volume.kubernetes.io/selected-node"] = "deleted".into();
+    Storage::of_demo(env).create_claim(data);
     until_field(run, VOLUMES, "/status/phase", "Bound").await;
     let volume = list_in_child(env, VOLUMES).remove(0);
-    child::attach(env, &volume, "demo-cp-0");
+    Storage::of_demo(env).attach(&volume, "demo-cp-0");
     until_field(run, ATTACHMENTS, "/status/attached", true).await;
-    child::attach(env, &volume, "other");
+    Storage::of_demo(env).attach(&volume, "other");
     until_field(run, ATTACHMENTS, "/status/attachError/message", "the machine of node other is not running")
         .await;
-    child::expand(env, &list_in_child(env, CLAIMS)[0]);
+    Storage::of_demo(env).expand(&list_in_child(env, CLAIMS)[0]);
     until_field(run, VOLUMES, "/spec/capacity/storage", "2048Mi").await;
     until_field(run, CLAIMS, "/status/allocatedResourceStatuses/storage", "NodeResizePending").await;
-    child::take_snapshot(env, "first", &volume);
+    Storage::of_demo(env).take_snapshot("first", &volume);
     until_field(run, CONTENTS, "/status/readyToUse", true).await;
 
-    child::create_claim(env, child::claim("files", "shared"));
+    Storage::of_demo(env).create_claim(claim("files", "shared"));
     until_field(run, "deployments", "/spec/template/spec/containers/0/name", "nfs").await;
-    let mut refused = child::claim("refused", "plain");
+    let mut refused = claim("refused", "plain");
     refused["spec"]["accessModes"][0] = "ReadWriteMany".into();
-    child::create_claim(env, refused);
+    Storage::of_demo(env).create_claim(refused);
     until_field(run, "events", "/reason", "ProvisioningFailed").await;
 
-    child::delete_all(env, ATTACHMENTS);
-    child::delete_all(env, CLAIMS);
+    Storage::of_demo(env).delete_all(ATTACHMENTS);
+    Storage::of_demo(env).delete_all(CLAIMS);
     run.until("only the snapshot is left", async |env| {
-        child::bind(env);
+        Storage::of_demo(env).bind();
         child::on_host(env).len() == 1 && list_in_child(env, ATTACHMENTS).is_empty()
     })
     .await;

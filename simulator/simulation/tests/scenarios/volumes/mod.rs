@@ -2,16 +2,16 @@
 
 mod capacity;
 pub mod child;
-mod random_runs;
 mod slow_copies;
 mod zones;
 
 use std::time::Duration;
 
-use child::{claim, create_claim, create_with_addon, on_host};
+use child::{create_with_addon, on_host};
 use rstest::rstest;
 use seedbed_simulation::harness::{VERSION, condition, environment, is_ready, list_in_child, reason, until};
 use seedbed_simulation::objects::{clone, cluster, restore, snapshot};
+use seedbed_simulation::sim::storage::{ATTACHMENTS, CLAIMS, Storage, VOLUMES, claim};
 use seedbed_simulation::{Environment, Operator};
 use serde_json::json;
 use tokio::time::sleep;
@@ -37,9 +37,9 @@ async fn start_with_volume(env: &Environment, size: &str) -> Operator {
 async fn add_volume(env: &Environment, name: &str, size: &str) {
     let mut claim = claim(name, "plain");
     claim["spec"]["resources"]["requests"]["storage"] = size.into();
-    create_claim(env, claim);
+    Storage::of_demo(env).create_claim(claim);
     sleep(Duration::from_mins(1)).await;
-    child::bind(env);
+    Storage::of_demo(env).bind();
 }
 
 fn orphans(env: &Environment) -> String {
@@ -69,7 +69,7 @@ async fn clone_waits_for_room_and_gets_the_same_handles() {
 #[tokio::test(start_paused = true)]
 async fn undo_snapshot_has_the_later_volumes() {
     let (env, _operator) = with_volume().await;
-    create_claim(&env, claim("later", "plain"));
+    Storage::of_demo(&env).create_claim(claim("later", "plain"));
     sleep(Duration::from_mins(1)).await;
     let both = on_host(&env);
     env.create(restore("back", "demo", "first")).unwrap();
@@ -112,7 +112,7 @@ async fn volumes_leave_less_room_for_machines() {
     env.patch_spec("HypervisorHost", "local", &json!({"storagePerCluster": "1Pi"})).unwrap();
     let mut large = claim("large", "plain");
     large["spec"]["resources"]["requests"]["storage"] = pool.clone();
-    create_claim(&env, large);
+    Storage::of_demo(&env).create_claim(large);
     sleep(Duration::from_mins(1)).await;
     let mut other = cluster("other", "local", VERSION);
     other["spec"]["controlPlane"]["machine"]["disk"] = pool;
@@ -121,8 +121,8 @@ async fn volumes_leave_less_room_for_machines() {
         condition(env, "DevCluster", "other", "Ready").2.contains("of disk space left")
     })
     .await;
-    child::delete_all(&env, child::CLAIMS);
-    child::bind(&env);
+    Storage::of_demo(&env).delete_all(CLAIMS);
+    Storage::of_demo(&env).bind();
     until(&env, "Ready", async |env| is_ready(env, "DevCluster", "other")).await;
 }
 
@@ -165,15 +165,15 @@ async fn node_gets_time_to_unmount_a_volume_whose_attachment_vanished(
 ) {
     let (env, _operator) = with_volume().await;
     let has_volume = || !env.host().simulated.inventory_snapshot().domains[0].attached_volumes.is_empty();
-    child::attach(&env, &list_in_child(&env, child::VOLUMES)[0], "demo-cp-0");
+    Storage::of_demo(&env).attach(&list_in_child(&env, VOLUMES)[0], "demo-cp-0");
     sleep(Duration::from_mins(1)).await;
     if is_mounted {
         let in_use = json!({"status": {"volumesInUse": [format!("kubernetes.io/csi/csi.seedbed.dev^{}", on_host(&env)[0])]}});
-        child::change(&env, "nodes", &list_in_child(&env, "nodes")[0], Some(&in_use));
+        Storage::of_demo(&env).patch("nodes", &list_in_child(&env, "nodes")[0], &in_use);
     }
-    let attachment = list_in_child(&env, child::ATTACHMENTS).remove(0);
-    child::change(&env, child::ATTACHMENTS, &attachment, Some(&json!({"metadata": {"finalizers": null}})));
-    child::delete_all(&env, child::ATTACHMENTS);
+    let attachment = list_in_child(&env, ATTACHMENTS).remove(0);
+    Storage::of_demo(&env).patch(ATTACHMENTS, &attachment, &json!({"metadata": {"finalizers": null}}));
+    Storage::of_demo(&env).delete_all(ATTACHMENTS);
     sleep(Duration::from_secs(seconds)).await;
     assert!(has_volume());
     sleep(Duration::from_secs(40)).await;

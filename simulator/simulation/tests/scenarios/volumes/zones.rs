@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use seedbed_simulation::harness::{condition, environment, is_ready, until};
+use seedbed_simulation::sim::storage::{Storage, claim};
 use seedbed_simulation::{Environment, Operator};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -16,11 +17,11 @@ async fn with_volume_in_last_zone() -> (Environment, Operator) {
     env.patch_spec("NodePool", "demo-workers", &json!({"zones": ["a", "b", "c"]})).unwrap();
     let operator = env.start_operator();
     until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
-    let mut claim = child::claim("data", "plain");
+    let mut claim = claim("data", "plain");
     claim["metadata"]["annotations"]["volume.kubernetes.io/selected-node"] = "demo-workers-2".into();
-    child::create_claim(&env, claim);
+    Storage::of_demo(&env).create_claim(claim);
     sleep(Duration::from_mins(1)).await;
-    child::bind(&env);
+    Storage::of_demo(&env).bind();
     (env, operator)
 }
 
