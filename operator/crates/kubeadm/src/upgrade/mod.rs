@@ -217,20 +217,6 @@ mod tests {
         }
     }
 
-    /// The files are parts of scripts. Only a whole one shows whether each variable is set.
-    #[test]
-    fn whole_scripts_pass_shellcheck() {
-        let jobs = UpgradeJob::VARIANTS.iter().map(|job| render(&input(*job)).unwrap().script);
-        for script in jobs.chain([GUEST_INFO_SCRIPT.to_owned(), crate::etcd_recovery::render("t").script]) {
-            let mut file = tempfile::NamedTempFile::new().unwrap();
-            std::io::Write::write_all(&mut file, script.as_bytes()).unwrap();
-            let mut shellcheck = std::process::Command::new("shellcheck");
-            let found =
-                shellcheck.args(["--shell=bash", "--include=SC2154"]).arg(file.path()).output().unwrap();
-            assert!(found.status.success(), "{}", String::from_utf8_lossy(&found.stdout));
-        }
-    }
-
     #[test]
     fn only_etcd_job_upgrades_etcd() {
         for &job in UpgradeJob::VARIANTS {

@@ -1,12 +1,17 @@
-//! Runs the upgrade jobs with bash in a temporary directory. To prove that the jobs are idempotent, the tests kill them before every command
+//! Runs the jobs of guests with bash in a temporary directory. To prove that the jobs are idempotent, the tests kill them before every command
 //! that changes something, and run them again.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests may panic")]
 
 mod control_plane;
+mod etcd;
+mod etcd_recovery;
 mod guest;
 mod kubelet;
 mod preload;
 #[path = "../common/relocation.rs"]
 mod relocation;
 mod restore;
+mod resume;
+mod settings;
+mod shellcheck;

@@ -1,13 +1,16 @@
 //! A node in a temporary directory, in which fake commands replace those of the guest.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use seedbed_kubeadm::job::JobFiles;
 use seedbed_kubeadm::upgrade::{JobInput, UpgradeJob, render};
 use sha2::{Digest as _, Sha256};
 
@@ -20,6 +23,7 @@ pub const OBJECTS: &str = "all objects of before";
 /// A component runs while its manifest exists. Restarting the kubelet recreates its container.
 const CTR: &str = r#"anew=$([ ! -e "$ROOT/runs" ] || echo -anew)
 case "$*" in
+  version) ;;
   *"images ls -q") cat "$ROOT/images" ;;
   *"images ls") cat "$ROOT/image-table" ;;
   *"images label "*) echo "${@: -2}" >>"$ROOT/labels" ;;
@@ -97,9 +101,23 @@ const KUBECTL: &str = r#"case "$*" in
   "--namespace kube-system create configmap "*) echo new ;;
 esac
 "#;
-/// Kills the job before the n-th command that changes something. Between these commands, the state does not change.
-const TRAP: &str = r"trap 'case $BASH_COMMAND in mv*|sed*|mkdir*|touch*|cp*|rm*|install*|systemctl*|sync*|*etcdutl*) ((left-- > 0)) || kill -KILL $$ ;; esac' DEBUG
-";
+/// Kills the job and all its processes before the n-th command that changes something. Between these commands, the state does not change.
+/// The count is in a file, so that the commands of subshells count too.
+const TRAP: &str = r#"set -T
+: >"$ROOT/count"
+count_command() {
+  local counted
+  case $1 in
+    mv* | sed\ -i* | sed*' > '* | cat\ \>* | mkdir* | touch* | cp* | rm* | ln\ * | install* | systemctl* | sync*) ;;
+    *'snapshot restore'* | *'member add'* | *'member promote'* | *' patch '* | *' replace '*) ;;
+    *) return 0 ;;
+  esac
+  printf . >>"$ROOT/count"
+  read -r counted <"$ROOT/count" || true
+  ((${#counted} <= killed_at)) || kill -KILL 0
+}
+trap 'count_command "$BASH_COMMAND"' DEBUG
+"#;
 /// A kubelet that knows only some flags, and not the feature gate `Gone`. Like the real one, it ends without a lock file after it has checked
 /// its settings.
 pub const NEW_KUBELET: &str = r#"for argument in "$@"; do
@@ -117,7 +135,17 @@ if grep -q Gone "$configuration"; then why='unrecognized feature gate: Gone'; el
 echo "E1218 12:00:00.000000 7 run.go:72] \"command failed\" err=\"$why\"" >&2
 exit 1
 "#;
-const NOTHING: &str = "exit 0\n";
+pub const NOTHING: &str = "exit 0\n";
+
+pub trait Job: Copy + std::fmt::Debug {
+    fn render(self, guest: &Guest) -> JobFiles;
+}
+
+impl Job for UpgradeJob {
+    fn render(self, guest: &Guest) -> JobFiles {
+        render(&guest.input(self)).unwrap()
+    }
+}
 
 pub struct Guest(pub tempfile::TempDir);
 
@@ -191,17 +219,32 @@ impl Guest {
         fs::read_to_string(self.0.path().join(path)).unwrap_or_default()
     }
 
+    /// Returns the contents of all files below a directory that are not hidden, by their paths.
+    pub fn files(&self, directory: &str) -> BTreeMap<String, String> {
+        let mut files = BTreeMap::new();
+        for entry in fs::read_dir(self.0.path().join(directory)).unwrap().map(Result::unwrap) {
+            let name = entry.file_name().into_string().unwrap();
+            let path = format!("{directory}/{name}");
+            if entry.path().is_dir() {
+                files.extend(self.files(&path));
+            } else if !name.starts_with('.') {
+                files.insert(path.clone(), self.read(&path));
+            }
+        }
+        files
+    }
+
     pub fn has(&self, path: &str) -> bool {
         self.0.path().join(path).exists()
     }
 
     /// Runs the job, and kills it before the n-th command that changes something.
-    pub fn run(&self, job: UpgradeJob, killed_at: Option<u32>) -> Output {
+    pub fn run(&self, job: impl Job, killed_at: Option<u32>) -> Output {
         self.command(job, killed_at).output().unwrap()
     }
 
-    fn command(&self, job: UpgradeJob, killed_at: Option<u32>) -> Command {
-        let input = JobInput {
+    pub fn input(&self, job: UpgradeJob) -> JobInput {
+        JobInput {
             job,
             token: "t".into(),
             upgrade: "u".into(),
@@ -212,8 +255,11 @@ impl Guest {
             has_emulated_processors: false,
             stop: Vec::new(),
             configuration: job.changes_configuration().then(String::new),
-        };
-        let rendered = render(&input).unwrap();
+        }
+    }
+
+    fn command(&self, job: impl Job, killed_at: Option<u32>) -> Command {
+        let rendered = job.render(self);
         for file in &rendered.files {
             let text = String::from_utf8(file.content.clone()).unwrap();
             self.put(file.path.trim_start_matches('/'), &text);
@@ -221,7 +267,12 @@ impl Guest {
         let directories = [
             "/var/lib/",
             "/etc/kubernetes",
+            "/var/log/",
             "/etc/seedbed",
+            "/etc/keepalived",
+            "/etc/systemd",
+            "/proc/sys/",
+            "/proc/[",
             "/usr/bin/",
             "/run/seedbed/",
             "/dev/disk/",
@@ -229,23 +280,24 @@ impl Guest {
         ];
         let mut script = relocate(&rendered.script, self.0.path(), &directories);
         if let Some(number) = killed_at {
-            let trap = format!("set -T\nleft={number}\n{TRAP}");
+            let trap = format!("killed_at={number}\n{TRAP}");
             script = trap + &script;
         }
         let path = std::env::var("PATH").unwrap();
         let path_with_fakes = |directory: &Path| format!("{0}/fake:{0}/usr/bin:{path}", directory.display());
         let mut command = Command::new("bash");
-        command.args(["-c", &script]);
+        // The trap kills the whole group.
+        command.args(["-c", &script]).process_group(0);
         command.env("ROOT", self.0.path()).env("PATH", path_with_fakes(self.0.path()));
         command
     }
 
-    pub fn succeeds(&self, job: UpgradeJob) {
+    pub fn succeeds(&self, job: impl Job) {
         let output = self.run(job, None);
         assert!(output.status.success(), "{job:?}: {}", format_output(&output));
     }
 
-    pub fn fails(&self, job: UpgradeJob) -> String {
+    pub fn fails(&self, job: impl Job) -> String {
         let output = self.run(job, None);
         assert_eq!(output.status.code(), Some(1), "{job:?}: {}", format_output(&output));
         String::from_utf8(output.stderr).unwrap()
@@ -281,21 +333,29 @@ fn format_output(output: &Output) -> String {
 
 /// Kills the job before each of its commands in turn, runs it again to completion, and checks the result.
 pub fn interrupt_everywhere(
-    job: UpgradeJob,
+    job: impl Job,
     prepare: impl Fn(&Guest),
     meanwhile: impl Fn(&Guest),
     check: impl Fn(&Guest, &str),
 ) {
+    kill_everywhere(job, prepare, |guest, what| {
+        meanwhile(guest);
+        guest.succeeds(job);
+        check(guest, what);
+    });
+}
+
+/// Kills the job before each of its commands in turn, each time in a new guest. The last time, the job runs to its end.
+pub fn kill_everywhere(job: impl Job, prepare: impl Fn(&Guest), afterwards: impl Fn(&Guest, &str)) {
     let mut number = 0;
     loop {
         let guest = Guest::upgraded();
         prepare(&guest);
         let output = guest.run(job, Some(number));
-        let is_complete = output.status.success();
-        meanwhile(&guest);
-        guest.succeeds(job);
-        check(&guest, &format!("killed at command {number} of {job:?}: {}", format_output(&output)));
-        if is_complete {
+        let what = format!("killed at command {number} of {job:?}: {}", format_output(&output));
+        assert!(output.status.code().is_none_or(|code| code == 0), "{what}");
+        afterwards(&guest, &what);
+        if output.status.success() {
             assert!(number > 8, "{job:?} has {number} commands");
             return;
         }
