@@ -6,6 +6,7 @@ pub mod failures;
 pub mod limits;
 pub mod postgres;
 pub mod shared;
+pub mod slow_copy;
 
 use seedbed_tests::TestContext;
 use serde_json::json;
