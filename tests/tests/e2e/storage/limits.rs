@@ -13,6 +13,7 @@ pub fn hold(computer: &mut Computer) {
     zones_and_shared_volumes(dev);
     quota_and_many_volumes(dev);
     retained_volume_stays_with_its_cluster(dev);
+    volume_of_a_retained_cluster_is_copied(dev);
 }
 
 fn zones_and_shared_volumes(dev: Cluster<'_>) {
@@ -97,4 +98,33 @@ fn retained_volume_stays_with_its_cluster(dev: Cluster<'_>) {
     t.check("its own cluster can use it again", dev.shell("finder", "cat /found/file").prints("kept"));
     dev.kubectl("delete pods,pvc --all").run();
     dev.wait_until_empty();
+}
+
+/// Follows the steps in the guide.
+fn volume_of_a_retained_cluster_is_copied(dev: Cluster<'_>) {
+    let t = dev.t;
+    t.seedbed("cluster create old --no-default-addons --addon seedbed-csi").run();
+    let old = Cluster { t, name: "old" };
+    old.start(&[claim("data", Some("seedbed"), "64Mi"), pod("writer", "old-cp-0", &["data"])]);
+    old.shell("writer", "echo retained >/data/file").run();
+    let handle = old.kubectl("get pv").field("{.items[0].spec.csi.volumeHandle}").text();
+    t.edit("devcluster old", "{deletionPolicy: Retain}").run();
+    t.seedbed("cluster delete old --yes").run();
+    let listed = |field: &str| {
+        t.seed("get hypervisorhost local").field(&format!("{{.status.retainedVolumes[*].{field}}}"))
+    };
+    t.wait_for(120, "the host lists the volume", || listed("handle").prints(&handle));
+
+    t.seedbed("run virsh shutdown default.old-cp-0").run();
+    t.wait_for(180, "the retained machine is off", || {
+        t.seedbed("run virsh domstate default.old-cp-0").prints("shut off*")
+    });
+    let network = t.seedbed("run virsh net-info default.dev").text();
+    let prefix = network.rsplit(" sb").next().unwrap().trim();
+    let file = listed("name").text();
+    let copy = format!("{prefix}-{}", file.split_once('-').unwrap().1);
+    let pool = t.seed("get hypervisorhost local").field("{.spec.libvirt.storagePool}").text();
+    t.seedbed("run virsh vol-clone --pool").args([pool, file, copy]).run();
+    dev.start(&adoption(&handle, IN_A));
+    t.check("another cluster has its data", dev.shell("finder", "cat /found/file").prints("retained"));
 }
