@@ -137,6 +137,7 @@ fn alone() -> Vec<Case> {
         [Storage] "storage: a node that loses its power while frozen leaves nothing behind", Instance => storage::failures::frozen_node_loses_power;
         [Storage] "storage: shared volumes work with the manifests of production", Instance => storage::shared::work_as_in_production;
         [Storage] "storage: a slow copy freezes its volume once", Instance => storage::slow_copy::freezes_once;
+        [Storage] "storage: ten minutes of chaos lose no write", Instance => storage::chaos::loses_no_write;
         [Emulated] "storage: volumes work on virtual machines", Instance => storage::work_on_virtual_machines;
         [Bench] "benchmark: volumes", Instance => storage::benchmark::compare_with_local_path;
         [Team] "charts: an operator in a cluster manages two remote hosts", BareInstance => charts::operator_manages_two_remote_hosts;

@@ -1,6 +1,7 @@
 //! The volumes of the add-on `seedbed-csi`.
 
 pub mod benchmark;
+pub mod chaos;
 mod cluster;
 pub mod failures;
 pub mod limits;
