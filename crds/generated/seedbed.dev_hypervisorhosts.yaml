@@ -812,6 +812,31 @@ spec:
                 - memory
                 - memoryFree
                 type: object
+              retainedVolumes:
+                description: "The volumes and volume snapshots of `seedbed-csi` that clusters with `deletionPolicy: Retain` have left on the host."
+                items:
+                  description: A volume or a volume snapshot of a deleted cluster.
+                  properties:
+                    bytes:
+                      description: Its size in bytes.
+                      minimum: 0.0
+                      type: integer
+                    cluster:
+                      description: The namespace and name of the deleted `DevCluster`, such as `default/dev`.
+                      type: string
+                    handle:
+                      description: The handle that it has in that cluster.
+                      type: string
+                    name:
+                      description: Its name in libvirt's storage pool.
+                      type: string
+                  required:
+                  - bytes
+                  - cluster
+                  - handle
+                  - name
+                  type: object
+                type: array
               type:
                 description: "The type of the host's machines: `kvm`, `qemu` (emulated), `lxc` (containers) or `simulated`."
                 nullable: true

@@ -176,8 +176,8 @@ spec:
                 type: string
               reserved:
                 description: |-
-                  The resources of the host that are reserved for the machines of the snapshot. No other cluster can use them
-                  while the restore runs.
+                  The resources of the host that are reserved for the machines and volumes of the snapshot. No other cluster can use them
+                  while the restore runs. Unclaimed members of cluster pools give them up before it starts.
                 nullable: true
                 properties:
                   diskBytes:
