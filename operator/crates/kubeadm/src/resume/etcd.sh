@@ -34,7 +34,11 @@ replay() (
 
 rebuild_etcd() {
   local new=$data/seedbed-resumed old=$data/seedbed-before-resume bump
-  if [ ! -e "$data/member" ] && [ -e "$old" ]; then mv -T -- "$old" "$data/member"; fi
+  # After a power cut between the two renames below, the kubelet has started an etcd with new and empty data. Rebuilt data has a marker.
+  if [ -e "$old" ] && ! compgen -G "$data/member/seedbed-*" >/dev/null; then
+    rm -rf -- "$data/member"
+    mv -T -- "$old" "$data/member"
+  fi
   if [ ! -e "$ours" ]; then
     # Only a member that is alone can decide about all writes in its log. Any other keeps those that it knows to be committed.
     { [ "$control_planes" = 1 ] && replay; } || replay --force-new-cluster || fail 'etcd does not start with the data of the snapshot'
