@@ -71,13 +71,20 @@ add_learner() {
   first_member member add "$node" --learner --peer-urls "https://$address:2380" >/dev/null
 }
 
+# configure_join MEMBERS
+configure_join() {
+  sed "/- --initial-cluster-state=/d; s|^\( *- --initial-cluster\)=.*|\1=$1\n\1-state=existing|" "$manifest" >"$work/file"
+  replace_file "$manifest" <"$work/file"
+}
+
 join_etcd() {
   local members
+  # Otherwise, etcd would start a cluster of its own if the machine rebooted without its data.
+  configure_join "$node=https://$address:2380"
   wait_for 'etcd did not accept this member' add_learner
   members=$(first_member member list | awk -F ', ' -v own="https://$address:2380" -v node="$node" \
     '{ printf "%s%s=%s", (NR > 1 ? "," : ""), ($4 == own ? node : $3), $4 }')
-  sed "/- --initial-cluster-state=/d; s|^\( *- --initial-cluster\)=.*|\1=$members\n\1-state=existing|" "$manifest" >"$work/file"
-  replace_file "$manifest" <"$work/file"
+  configure_join "$members"
 }
 
 has_vote() {
