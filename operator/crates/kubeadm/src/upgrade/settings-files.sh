@@ -1,5 +1,7 @@
 # Functions that change the files and certificates of a control plane, and put them back. settings.rs sets the variables.
 originals=$home/originals copy=$work/copy stored=$work/cluster-configuration.yaml
+# The originals of certificates and keys, until all of them are renewed.
+unfinished_renewal=$home/unfinished-renewal
 # reject MESSAGE: fails so that the operator rolls back at once, because another attempt would fail too.
 reject() { fail "rejected: $*"; }
 
@@ -42,10 +44,12 @@ write_files() {
   restart_services
 }
 restore_files() {
-  local path
+  local folder path
   touch "$home.undone"
-  while IFS= read -r -d '' path; do replace_file "$originals/found$path" "$path"; done < <(paths_in "$originals/found")
-  while IFS= read -r -d '' path; do rm -f -- "$path"; done < <(paths_in "$originals/absent")
+  for folder in "$unfinished_renewal" "$originals"; do
+    while IFS= read -r -d '' path; do replace_file "$folder/found$path" "$path"; done < <(paths_in "$folder/found")
+    while IFS= read -r -d '' path; do rm -f -- "$path"; done < <(paths_in "$folder/absent")
+  done
   copy_kubeconfig
   systemctl reset-failed
   restart_services
@@ -55,7 +59,7 @@ restore_files() {
 or_reject() { "$@" 2>"$work/errors" || reject "$(last_error kubeadm <"$work/errors")"; }
 expiry_in() { date +%s --date "$(openssl x509 -in "$1/pki/apiserver.crt" -noout -enddate | cut -d= -f2)"; }
 write_certificates() {
-  local path write=put
+  local path originals=$originals
   [ -n "$renew$names" ] || return 0
   or_reject kubeadm_on_copy "$copy" "$stored" certs renew "${renew:-apiserver}"
   # A renewed certificate keeps its names.
@@ -63,11 +67,13 @@ write_certificates() {
     rm -- "$copy"/pki/apiserver.{crt,key}
     or_reject kubeadm_on_copy "$copy" "$stored" init phase certs apiserver
   elif (($(expiry_in "$copy") > $(expiry_in "$home/saved/kubernetes"))); then
-    # A rollback keeps these: the old ones may have expired by then.
-    write=replace_file
+    # A rollback keeps these: the old ones may have expired by then. But half of them would leave a certificate with another key.
+    originals=$unfinished_renewal
   fi
   while IFS= read -r -d '' path; do
-    cmp -s {"$copy",/etc/kubernetes}"$path" || "$write" {"$copy",/etc/kubernetes}"$path"
+    cmp -s {"$copy",/etc/kubernetes}"$path" || put {"$copy",/etc/kubernetes}"$path"
   done < <(paths_in "$copy")
+  [ ! -e "$unfinished_renewal" ] || mv --no-target-directory -- "$unfinished_renewal" "$home/renewed-$SRANDOM"
+  rm -rf -- "$home"/renewed-*
   copy_kubeconfig
 }
