@@ -1,5 +1,6 @@
 //! Snapshots of a cluster in which a pod writes, and their restores and clones.
 
+mod addresses;
 mod rows;
 mod steps;
 mod timeline;
@@ -19,8 +20,11 @@ const DELETE_CLONE: &str = "delete nodepool/try-workers devcluster/try";
 #[allow(clippy::unused_async, reason = "the harness awaits the cases that share an instance")]
 pub async fn restore_and_clone_have_the_data(ctx: TestContext) {
     let t = &Terminal::of(&ctx);
+    addresses::create_objects(t);
     restore_and_clone(&mut Steps::new(t), t);
     clone_is_reachable(t);
+    addresses::check_clone(t);
+    t.child("demo", "delete").words(addresses::OBJECTS).run();
     t.seed(DELETE_CLONE).run();
     t.seed("delete clusterrestores,clustersnapshots --all").run();
     t.child("demo", "delete namespace rows --wait=false").run();
