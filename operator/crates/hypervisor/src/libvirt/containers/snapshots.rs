@@ -13,8 +13,8 @@ use crate::{HypervisorError, PowerState, VolumeFormat};
 /// Suffix of the volume that holds a snapshot.
 const SNAPSHOT_SUFFIX: &str = ".snapshot.qcow2";
 
-/// How long the file system may stay frozen. A snapshot that takes longer fails.
-const MAX_FREEZE: Duration = Duration::from_mins(1);
+/// How long the file system may stay frozen. A snapshot that takes longer fails, before its call times out.
+const MAX_FREEZE: Duration = Duration::from_mins(8);
 
 impl Session {
     /// Copies the root volume. Freezes the file system of a running machine in the meantime.
