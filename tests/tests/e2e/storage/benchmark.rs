@@ -8,14 +8,22 @@ use serde_json::json;
 
 use super::cluster::{Cluster, TOOLS, claim, load_tools, pod};
 use crate::harness::Computer;
+use crate::terminal::Terminal;
 
 const ROUNDS: usize = 5;
 /// The name of each workload, the direction that it measures, and its options.
-const WORKLOADS: [(&str, &str, &str); 3] = [
+const WORKLOADS: [(&str, &str, &str); 4] = [
     ("sequential_write", "write", "--rw=write --bs=1M --end_fsync=1"),
+    ("sequential_overwrite", "write", "--rw=write --bs=1M --end_fsync=1 --overwrite=1"),
     ("random_read", "read", "--rw=randread --bs=4k --time_based --runtime=2"),
     ("synced_random_write", "write", "--rw=randwrite --bs=4k --fdatasync=1 --time_based --runtime=2"),
 ];
+
+/// Returns the space that is used in the storage pool. A write to blocks that the host has already is faster than one to new blocks.
+fn allocated_mebibytes(t: &Terminal) -> f64 {
+    let table = t.command("df --block-size=1M --output=used").arg(t.instance().dir().join("pool")).text();
+    table.split_whitespace().last().unwrap().parse().unwrap()
+}
 
 pub fn compare_with_local_path(computer: &mut Computer) {
     let t = &computer.terminal;
@@ -33,6 +41,7 @@ pub fn compare_with_local_path(computer: &mut Computer) {
         let began = Instant::now();
         dev.start(&[claim("data", Some(class), "2Gi"), on("dev-workers-0")]);
         record("start_seconds", began.elapsed().as_secs_f64());
+        let allocated = allocated_mebibytes(t);
         for (name, direction, options) in WORKLOADS {
             let fio = dev.kubectl("exec fio -- fio --name=job --filename=/data/file --size=512M --direct=1 --output-format=json");
             record(
@@ -40,6 +49,7 @@ pub fn compare_with_local_path(computer: &mut Computer) {
                 fio.words(options).json().unwrap()["jobs"][0][direction]["iops"].as_f64().unwrap(),
             );
         }
+        record("allocated_mebibytes", allocated_mebibytes(t) - allocated);
         if class == "seedbed" {
             let began = Instant::now();
             dev.kubectl("delete pod fio").run();
