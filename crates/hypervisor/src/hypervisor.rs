@@ -9,8 +9,8 @@ use tokio::sync::broadcast;
 use crate::DiskCopies;
 use crate::{
     AttachedDisk, AttachedVolume, ByteSource, DomainInfo, DomainSpec, HostEvent, HostInfo, HostRequest,
-    HostResponse, HypervisorError, Inventory, NetworkInfo, NetworkSpec, NicSpec, Owner, Reservation,
-    VolumeFormat, VolumeInfo, VolumeSpec,
+    HostResponse, HypervisorError, Inventory, NetworkInfo, NetworkSpec, NicSpec, OwnedDomain, Owner,
+    Reservation, VolumeFormat, VolumeInfo, VolumeSpec,
 };
 
 /// Sends a request and returns the content of the response.
@@ -276,6 +276,23 @@ pub trait Hypervisor: Send + Sync + 'static {
     /// `backing` of new volumes, which keep working after it is deleted. A domain that does not exist counts as off.
     async fn copy_disks(&self, machines: &[DiskCopies]) -> Result<(), HypervisorError> {
         self.call(HostRequest::CopyDisks { machines: machines.to_vec() }).await.map(drop)
+    }
+
+    /// Pauses all domains that are not off, saves their memory, and powers them off. If one cannot be saved, all continue. The memory of a
+    /// domain is deleted when the domain is started or undefined.
+    async fn save_memory(&self, machines: &[OwnedDomain]) -> Result<(), HypervisorError> {
+        self.call(HostRequest::SaveMemory { machines: machines.to_vec() }).await.map(drop)
+    }
+
+    /// Starts a domain with its saved memory and its attached volumes, and leaves it suspended. Does nothing unless the domain is off. Fails
+    /// if a disk or volume has changed. The domain has no saved memory afterwards, also after a failure.
+    async fn load_memory(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
+        self.call(HostRequest::LoadMemory { name: name.to_owned(), owner: owner.clone() }).await.map(drop)
+    }
+
+    /// Sets the clock of a running guest if [`DomainInfo::clock_is_behind`].
+    async fn set_clock(&self, name: &str, owner: &Owner) -> Result<(), HypervisorError> {
+        self.call(HostRequest::SetClock { name: name.to_owned(), owner: owner.clone() }).await.map(drop)
     }
 
     /// Attaches a read-only disk to a running domain, until the domain is powered off. The guest sees it as

@@ -31,7 +31,7 @@ pub use request::{HostRequest, HostResponse, Verb};
 pub use types::{
     AttachedDisk, AttachedVolume, Boot, ByteSource, CopyMethod, DISK_COPY_SUFFIX, DiskCopies, DiskSpec,
     DnsRecord, DomainInfo, DomainSpec, DomainType, EventKind, HostEvent, HostInfo, Inventory, NetworkInfo,
-    NetworkSpec, NicSpec, Owner, PowerState, Reservation, Share, VolumeFormat, VolumeInfo, VolumeSpec,
-    WildcardDomain,
+    NetworkSpec, NicSpec, OwnedDomain, Owner, PowerState, Reservation, Share, VolumeFormat, VolumeInfo,
+    VolumeSpec, WildcardDomain, memory_volume,
 };
 pub use unavailable::Unavailable;

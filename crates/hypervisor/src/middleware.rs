@@ -85,6 +85,10 @@ impl<'a> From<&'a HostRequest> for Call<'a> {
                     "".into(),
                 )
             }
+            R::SaveMemory { machines } => match machines.first() {
+                Some(first) => write(&first.name, Some(&first.owner), "".into()),
+                None => read(""),
+            },
             R::AttachDisk { domain, owner, disk } => write(domain, Some(owner), disk.serial.as_str().into()),
             R::AttachVolume { domain, owner, volume } | R::DetachVolume { domain, owner, volume } => {
                 write(domain, Some(owner), volume.volume.as_str().into())
@@ -97,6 +101,8 @@ impl<'a> From<&'a HostRequest> for Call<'a> {
             R::DeleteNetwork { name, owner }
             | R::ResizeDomain { name, owner, .. }
             | R::StartDomain { name, owner }
+            | R::LoadMemory { name, owner }
+            | R::SetClock { name, owner }
             | R::ShutdownDomain { name, owner }
             | R::SuspendDomain { name, owner }
             | R::DestroyDomain { name, owner }

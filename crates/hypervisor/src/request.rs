@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     AttachedDisk, AttachedVolume, ByteSource, DiskCopies, DomainInfo, DomainSpec, HostInfo, Inventory,
-    NetworkInfo, NetworkSpec, NicSpec, Owner, Reservation, VolumeFormat, VolumeInfo, VolumeSpec,
+    NetworkInfo, NetworkSpec, NicSpec, OwnedDomain, Owner, Reservation, VolumeFormat, VolumeInfo, VolumeSpec,
 };
 
 /// A call to a host. Each variant corresponds to a method of [`Hypervisor`](crate::Hypervisor).
@@ -130,6 +130,17 @@ pub enum HostRequest {
     CopyDisks {
         machines: Vec<DiskCopies>,
     },
+    SaveMemory {
+        machines: Vec<OwnedDomain>,
+    },
+    LoadMemory {
+        name: String,
+        owner: Owner,
+    },
+    SetClock {
+        name: String,
+        owner: Owner,
+    },
     AttachDisk {
         domain: String,
         owner: Owner,
@@ -222,6 +233,9 @@ impl HostRequest {
             Self::CommitSnapshot { domain, .. } => format!("commit the disk checkpoint of domain {domain}"),
             Self::RevertToSnapshot { domain, .. } => format!("revert domain {domain} to its disk checkpoint"),
             Self::CopyDisks { machines } => format!("copy the disks of {} domains", machines.len()),
+            Self::SaveMemory { machines } => format!("save the memory of {} domains", machines.len()),
+            Self::LoadMemory { name, .. } => format!("load the memory of domain {name}"),
+            Self::SetClock { name, .. } => format!("set the clock of domain {name}"),
             Self::AttachDisk { domain, disk, .. } => {
                 format!("attach disk {} to domain {domain}", disk.serial)
             }

@@ -97,6 +97,18 @@ pub enum CopyMethod {
 /// The suffix of volumes that hold a copy of a disk.
 pub const DISK_COPY_SUFFIX: &str = ".snapshot";
 
+/// Returns the name of the volume with the memory that was saved together with this copy of a root disk.
+pub fn memory_volume(root_copy: &str) -> String {
+    format!("{root_copy}.memory")
+}
+
+/// A domain, and the owner that it must have.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnedDomain {
+    pub name: String,
+    pub owner: Owner,
+}
+
 /// The disks of one machine, and where to copy them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskCopies {
@@ -110,13 +122,29 @@ pub struct DiskCopies {
     /// The serial of the attached volume whose file system is frozen. Without one, all file systems of the guest are.
     #[serde(default)]
     pub freezes_only: Option<String>,
+    /// Whether the memory of the guest is copied too, to [`Self::memory_volume`]. All machines that run must agree on this.
+    #[serde(default)]
+    pub keeps_memory: bool,
 }
 
 impl DiskCopies {
     /// Returns the copies of volumes that no domain uses.
     pub fn detached(owner: Owner, volumes: Vec<(String, String)>) -> Self {
         // The domains of machines have a dot in their names, and a domain that does not exist counts as off.
-        Self { domain: "seedbed-no-domain".to_owned(), owner, volumes, lacks_root: true, freezes_only: None }
+        Self {
+            domain: "seedbed-no-domain".to_owned(),
+            owner,
+            volumes,
+            lacks_root: true,
+            freezes_only: None,
+            keeps_memory: false,
+        }
+    }
+
+    /// Returns the volume for the memory that belongs to these copies; none without a root disk.
+    pub fn memory_volume(&self) -> Option<String> {
+        let (_, root_copy) = self.volumes.first().filter(|_| !self.lacks_root)?;
+        Some(memory_volume(root_copy))
     }
 }
 
@@ -141,6 +169,7 @@ pub enum PowerState {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct DomainInfo {
     pub name: String,
     pub uuid: Uuid,
@@ -168,6 +197,12 @@ pub struct DomainInfo {
     pub lacks_volume_controller: bool,
     /// Whether the first disk has a snapshot; `None` if the host has no snapshots.
     pub has_snapshot: Option<bool>,
+    /// Whether the domain is off, and has memory to load.
+    #[serde(default)]
+    pub has_saved_memory: bool,
+    /// Whether the guest's clock has not been set since it was paused to save its memory.
+    #[serde(default)]
+    pub clock_is_behind: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -385,6 +420,10 @@ pub struct DomainSpec {
     pub nics: Vec<NicSpec>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shares: Vec<Share>,
+    /// The volume with the memory that the domain may load instead of its first boot. All its disks and volumes must be new, and made from
+    /// the copies that belong to that memory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved_memory: Option<String>,
 }
 
 /// A directory of the host in a guest. A container has the one at position N at `/dev/seedbed-N`. A virtual machine has to

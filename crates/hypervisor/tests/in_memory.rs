@@ -79,6 +79,7 @@ fn machine(name: &str) -> DomainSpec {
         disks: Vec::new(),
         nics: Vec::new(),
         shares: Vec::new(),
+        saved_memory: None,
     }
 }
 

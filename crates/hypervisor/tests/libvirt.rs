@@ -60,6 +60,8 @@ async fn test_driver_passes_conformance_suite() {
             "a volume grows and has one writer at a time",
             "a snapshot is created, committed and reverted",
             "the disk of a started domain is copied",
+            "saved memory is loaded once, and only with unchanged disks",
+            "saved memory belongs to one copy of the disks",
         ],
         "{report}"
     );
@@ -100,7 +102,10 @@ async fn passes_the_suite_on_a_real_host() {
     }
     // With cgroup v2, the containers of another computer cannot be suspended.
     let is_remote_container = domain_type == DomainType::Lxc && !uri.starts_with("lxc:///");
-    let is_expected = |name: &str| is_remote_container && name == "a suspended guest is resumed";
+    let is_expected = |name: &str| {
+        is_remote_container && name == "a suspended guest is resumed"
+            || domain_type == DomainType::Lxc && name.starts_with("saved memory")
+    };
     let mut unsupported = report.unsupported.iter().filter(|(name, _)| !is_expected(name));
     assert!(report.failed.is_empty() && unsupported.next().is_none(), "{report}");
 }

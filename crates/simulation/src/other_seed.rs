@@ -61,6 +61,7 @@ pub(crate) fn create_resources(host: &InMemoryHypervisor) {
         disks: Vec::new(),
         nics: vec![NicSpec { network: NETWORK.to_owned(), mac: MAC.to_owned() }],
         shares: Vec::new(),
+        saved_memory: None,
     };
     // An in-memory host responds at once.
     host.ensure_network(&network).now_or_never().expect("a response").expect("a network");

@@ -44,9 +44,13 @@ impl ConcurrencyLimit {
     async fn acquire(&self, call: &Call<'_>) -> Result<Option<Permit>, HypervisorError> {
         let limiter = match call.verb {
             Verb::UploadVolume => return Ok(None),
-            Verb::AgentCommand | Verb::DetachDisk | Verb::AttachVolume | Verb::DetachVolume => {
-                &self.guest_calls
-            }
+            Verb::AgentCommand
+            | Verb::DetachDisk
+            | Verb::AttachVolume
+            | Verb::DetachVolume
+            | Verb::SaveMemory
+            | Verb::LoadMemory
+            | Verb::SetClock => &self.guest_calls,
             _ => &self.calls,
         };
         limiter.acquire(&*self.clock).await.map(Some).map_err(|message| HypervisorError::Busy {

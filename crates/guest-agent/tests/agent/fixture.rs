@@ -117,6 +117,7 @@ impl Setting {
             disks: Vec::new(),
             nics: Vec::new(),
             shares: Vec::new(),
+            saved_memory: None,
         };
         host.define_domain(&spec).await.unwrap();
         host.start_domain(NAME, &owner).await.unwrap();

@@ -104,6 +104,7 @@ impl Made {
                 }],
                 nics: vec![NicSpec { network: prefix, mac: MAC.to_owned() }],
                 shares: Vec::new(),
+                saved_memory: None,
             },
             owner,
             volumes,

@@ -42,6 +42,7 @@ async fn copy_while_started(
         volumes,
         lacks_root: false,
         freezes_only: None,
+        keeps_memory: false,
     }];
     host.copy_disks(&machines).await?;
     Ok(host.copy_disks(&machines).await?)

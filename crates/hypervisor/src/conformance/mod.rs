@@ -11,6 +11,7 @@ mod domains;
 mod extra_disks;
 mod networks;
 mod power;
+mod saved_memory;
 mod snapshots;
 mod volumes;
 
@@ -99,6 +100,7 @@ impl Fixture {
             nics: Vec::<NicSpec>::new(),
             name,
             shares: Vec::new(),
+            saved_memory: None,
         }
     }
 
@@ -220,6 +222,7 @@ pub async fn run(host: &dyn Hypervisor, fixture: &Fixture) -> Report {
     attachments::run(host, fixture, &mut report).await;
     snapshots::run(host, fixture, &mut report).await;
     disk_copies::run(host, fixture, &mut report).await;
+    saved_memory::run(host, fixture, &mut report).await;
     report.add("all test objects are deleted", nothing_remains(host, fixture).await);
     report
 }

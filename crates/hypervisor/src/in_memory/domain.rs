@@ -19,12 +19,17 @@ pub(super) struct Domain {
     pub(super) attached_volumes: BTreeMap<String, u64>,
     /// Whether the first disk has a snapshot.
     pub(super) has_snapshot: bool,
+    /// The volume with the memory that it may load.
+    pub(super) saved_memory: Option<String>,
+    pub(super) clock_is_behind: bool,
 }
 
 impl Domain {
     /// Creates a domain that is off.
     pub(super) fn new(spec: DomainSpec, has_metadata: bool) -> Self {
         Self {
+            saved_memory: spec.saved_memory.clone(),
+            clock_is_behind: false,
             spec,
             has_metadata,
             power: PowerState::Off,
@@ -53,6 +58,8 @@ impl Domain {
             attached_volumes: self.attached_volumes.clone(),
             lacks_volume_controller: false,
             has_snapshot: Some(self.has_snapshot),
+            has_saved_memory: self.saved_memory.is_some(),
+            clock_is_behind: self.clock_is_behind,
         }
     }
 

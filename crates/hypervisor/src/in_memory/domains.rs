@@ -77,6 +77,7 @@ impl State {
             PowerState::Off | PowerState::Crashed => domain.spec.clone(),
         };
         self.power_off(name);
+        self.discard_memory(name);
         for disk in &spec.disks {
             if !self.volumes.contains_key(&disk.volume) {
                 return Err(CallError::OperationFailed(format!("no storage vol {}", disk.volume)));
@@ -124,7 +125,7 @@ impl State {
     }
 
     /// Fails if the domain is off.
-    fn check_on(&self, name: &str, owner: &Owner) -> Result<&Domain, CallError> {
+    pub(super) fn check_on(&self, name: &str, owner: &Owner) -> Result<&Domain, CallError> {
         let domain = self.owned(name, owner)?.ok_or_else(|| CallError::NotFound(format!("domain {name}")))?;
         if matches!(domain.power, PowerState::Running | PowerState::Paused) {
             return Ok(domain);
@@ -146,6 +147,7 @@ impl State {
                 Err(CallError::OperationFailed(format!("domain {name} is not off; destroy it first")))
             }
             Some(_) => {
+                self.discard_memory(name);
                 self.domains.remove(name);
                 self.changes.push(Change::DefinitionChanged(name.to_owned()));
                 Ok(())
@@ -290,7 +292,7 @@ impl State {
     }
 
     /// Returns the domain if it exists. Returns a conflict if its metadata has another owner.
-    fn owned(&self, name: &str, owner: &Owner) -> Result<Option<&Domain>, CallError> {
+    pub(super) fn owned(&self, name: &str, owner: &Owner) -> Result<Option<&Domain>, CallError> {
         let Some(domain) = self.domains.get(name) else {
             return Ok(None);
         };
@@ -305,6 +307,7 @@ impl State {
                 domain.hotplugged_disks.clear();
                 domain.attached_volumes.clear();
                 domain.disconnected.clear();
+                domain.clock_is_behind = false;
             }
         }
     }
@@ -334,6 +337,7 @@ impl State {
     }
 
     pub(super) fn remove_domain(&mut self, name: &str) {
+        self.discard_memory(name);
         self.power_off(name);
         if self.domains.remove(name).is_some() {
             self.changes.push(Change::DefinitionChanged(name.to_owned()));

@@ -12,6 +12,7 @@ mod domains;
 mod error;
 mod guest_help;
 mod networks;
+mod saved_memory;
 mod state;
 mod volumes;
 
@@ -464,6 +465,15 @@ impl Hypervisor for InMemoryHypervisor {
             }
             HostRequest::CopyDisks { machines } => {
                 self.try_update(operation, |state| state.copy_disks(machines))
+            }
+            HostRequest::SaveMemory { machines } => {
+                self.try_update(operation, |state| state.save_memory(machines))
+            }
+            HostRequest::LoadMemory { name, owner } => {
+                self.try_update(operation, |state| state.load_memory(name, owner))
+            }
+            HostRequest::SetClock { name, owner } => {
+                self.try_update(operation, |state| state.set_clock(name, owner))
             }
             HostRequest::GrowVolume { name, capacity_bytes } => {
                 self.try_update(operation, |state| state.grow_volume(name, *capacity_bytes))

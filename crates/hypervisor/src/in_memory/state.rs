@@ -37,6 +37,8 @@ pub(super) struct State {
     /// The DNS domains of each network.
     pub(super) dns_domains: BTreeMap<String, Vec<WildcardDomain>>,
     pub(super) volumes: BTreeMap<String, VolumeInfo>,
+    /// The volumes that were attached when each volume with memory was written.
+    pub(super) saved_attachments: BTreeMap<String, BTreeMap<String, u64>>,
     pub(super) changes: Vec<Change>,
     /// Whether the storage pool is full.
     pub(super) full: bool,
@@ -52,6 +54,7 @@ impl State {
             networks: BTreeMap::new(),
             dns_domains: BTreeMap::new(),
             volumes: BTreeMap::new(),
+            saved_attachments: BTreeMap::new(),
             changes: Vec::new(),
             full: false,
             supports_snapshots: true,

@@ -73,6 +73,7 @@ impl State {
             Ok((copy.clone(), VolumeInfo { name: copy.clone(), allocation_bytes, complete: true, ..*source }))
         });
         let copies = copies.collect::<Result<Vec<_>, CallError>>()?;
+        self.copy_memory(machines)?;
         self.volumes.extend(copies);
         self.changes
             .extend(volumes().map(|(volume, copy)| Change::VolumeCopied(volume.clone(), copy.clone())));
@@ -91,7 +92,7 @@ impl State {
         Ok(())
     }
 
-    fn check_space(&self) -> Result<(), CallError> {
+    pub(super) fn check_space(&self) -> Result<(), CallError> {
         if self.full {
             return Err(CallError::OperationFailed(
                 "cannot write data to file: No space left on device".to_owned(),

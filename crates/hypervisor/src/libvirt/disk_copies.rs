@@ -27,6 +27,11 @@ impl Session {
             return Ok(());
         }
         let remove_all = || {
+            // The memory of an earlier attempt would not belong to the new copies.
+            for volume in machines.iter().filter_map(DiskCopies::memory_volume) {
+                self.remove_memory_volume(&volume)?;
+            }
+
             copies.iter().try_for_each(|copy| {
                 self.remove_volume(&pool, &completion_marker(copy))?;
                 self.remove_copy(&pool, copy)
@@ -44,6 +49,9 @@ impl Session {
     }
 
     fn copy_at_once(&self, pool: &StoragePool, machines: &[DiskCopies]) -> Result<(), HypervisorError> {
+        if machines.iter().any(|machine| machine.keeps_memory) {
+            return self.copy_with_memory(pool, machines);
+        }
         let mut running = Vec::new();
         let mut off = Vec::new();
         for machine in machines {

@@ -92,10 +92,16 @@ impl Session {
             self.owned_domain(name, owner)?.ok_or_else(|| self.not_found(format!("domain {name}")))?;
         match self.power(&domain)? {
             PowerState::Running => return Ok(()),
-            PowerState::Paused => return (self.machine_type.resume)(self, &domain),
+            PowerState::Paused => {
+                // A call that saves the memory may have paused the guest.
+                let _lock = self.lock_freeze(name)?;
+                self.discard_memory(name, &domain)?;
+                return (self.machine_type.resume)(self, &domain);
+            }
             PowerState::Crashed => self.destroy_domain(name, owner)?,
             PowerState::Off => {}
         }
+        self.discard_memory(name, &domain)?;
         (self.machine_type.start)(self, name, &domain)
     }
 
@@ -116,6 +122,7 @@ impl Session {
         self.check_off(name, &domain)?;
         // Without the definition, the snapshot could not be found again.
         (self.machine_type.delete_snapshot_data)(self, name, &domain)?;
+        self.discard_memory(name, &domain)?;
         let flags = self.machine_type.undefine_flags;
         self.ok_if(domain.undefine_flags(flags), || Ok(self.find_domain(name)?.is_none()))
     }
@@ -229,6 +236,8 @@ impl Session {
             attached_volumes,
             lacks_volume_controller: self.machine_type.needs_volume_controller && !parsed.has_scsi_controller,
             has_snapshot,
+            has_saved_memory: !is_on && parsed.saved_memory.is_some(),
+            clock_is_behind: is_on && parsed.clock_is_behind,
         })
     }
 

@@ -14,7 +14,7 @@ use super::session::Session;
 use crate::HypervisorError;
 
 /// Writes most of what a freeze would have to write, while the guest still works.
-const FLUSH: &str = "timeout 15 sync --file-system / || true";
+pub(super) const FLUSH: &str = "timeout 15 sync --file-system / || true";
 const WAIT_UNTIL_FROZEN: &str =
     r#"exec timeout 18 sh -c 'until [ -e "$0/frozen" ]; do sleep 0.01; done' "$1""#;
 /// `mkdir -p` would wait for the frozen root file system.
@@ -41,7 +41,8 @@ impl Session {
         limit: Duration,
         work: impl FnOnce() -> Result<(), HypervisorError>,
     ) -> Result<(), HypervisorError> {
-        let _locks = guests.iter().map(|guest| self.lock_freeze(guest)).collect::<Result<Vec<_>, _>>()?;
+        let _locks =
+            guests.iter().map(|guest| self.lock_freeze(guest.name)).collect::<Result<Vec<_>, _>>()?;
         self.for_all(guests, |guest| match guest.only_disk {
             Some(_) => Ok(()),
             None => self.run_in_guest(guest.name, guest.domain, FLUSH, &[]),
@@ -81,11 +82,10 @@ impl Session {
     }
 
     /// A copy goes on after its call has timed out. Another freeze would end it, and two slow copies would end each other for ever.
-    fn lock_freeze(&self, guest: &FrozenGuest<'_>) -> Result<VolumeLock, HypervisorError> {
-        let name = guest.name;
+    pub(super) fn lock_freeze(&self, name: &str) -> Result<VolumeLock, HypervisorError> {
         self.volume_locks.try_lock(&format!("{name}/freeze")).ok_or_else(|| HypervisorError::Busy {
-            operation: format!("freeze domain {name}"),
-            message: "another snapshot is still copying its disks".to_owned(),
+            operation: self.operation.clone(),
+            message: format!("another snapshot is still copying the disks or the memory of domain {name}"),
         })
     }
 

@@ -32,7 +32,7 @@ const VIRTUAL_MACHINES: MachineType = MachineType {
         session.ok_if(domain.destroy(), || Ok(session.power(domain)? == PowerState::Off))
     },
     suspend: Session::suspend_with_libvirt,
-    resume: Session::resume_with_libvirt,
+    resume: Session::resume_virtual_machine,
     is_frozen: |_, _| Ok(false),
     change_link: Some(|domain, xml, _| domain.update_device_flags(xml, LIVE).map(drop)),
     agent_command: Session::qemu_agent,
@@ -41,6 +41,7 @@ const VIRTUAL_MACHINES: MachineType = MachineType {
     attach_volume: Session::plug_volume,
     detach_volume: Session::unplug_volume,
     needs_volume_controller: true,
+    saves_memory: true,
     has_snapshot: |session, _, domain, _| Ok(session.find_snapshot(domain)?.is_some()),
     create_snapshot: Session::create_overlay,
     commit_snapshot: Session::commit_overlay,
@@ -81,6 +82,7 @@ const CONTAINERS: MachineType = MachineType {
     attach_volume: Session::hold_volume,
     detach_volume: Session::release_volume,
     needs_volume_controller: false,
+    saves_memory: false,
     has_snapshot: |session, name, _, found| session.has_container_snapshot(name, found),
     create_snapshot: Session::create_container_snapshot,
     commit_snapshot: Session::remove_container_snapshot,
@@ -98,6 +100,7 @@ const TEST_DOMAINS: MachineType = MachineType {
     hypervisor: "libvirt test driver",
     other_uri: |_| None,
     change_link: None,
+    saves_memory: false,
     undefine_flags: SAVED_STATE,
     ..VIRTUAL_MACHINES
 };

@@ -24,6 +24,7 @@ mod hotplug;
 mod locks;
 mod log_excerpt;
 mod machine_types;
+mod memory;
 mod networks;
 mod power;
 mod reflinks;
@@ -174,6 +175,8 @@ impl Hypervisor for Libvirt {
             HostRequest::CreateSnapshot { .. }
             | HostRequest::RevertToSnapshot { .. }
             | HostRequest::CopyDisks { .. } => (&self.uploads, COPY_TIMEOUT),
+            // A cluster that wakes must not wait for the uploads and copies of others.
+            HostRequest::SaveMemory { .. } | HostRequest::LoadMemory { .. } => (&self.calls, COPY_TIMEOUT),
             HostRequest::CommitSnapshot { .. } => (&self.uploads, BLOCK_COMMIT_TIMEOUT),
             HostRequest::UploadVolume { timeout, .. } => (&self.uploads, *timeout),
             // Container machines require a raw copy of the image first.
@@ -183,8 +186,10 @@ impl Hypervisor for Libvirt {
             HostRequest::AttachVolume { .. } | HostRequest::DetachVolume { .. } => {
                 (&self.agent_calls, limits.power + limits.call)
             }
-            // libvirt asks the guest agent first.
-            HostRequest::ShutdownDomain { .. } => (&self.agent_calls, limits.power),
+            // These wait for the guest agent, which libvirt asks first for a shutdown.
+            HostRequest::SetClock { .. } | HostRequest::ShutdownDomain { .. } => {
+                (&self.agent_calls, limits.power)
+            }
             HostRequest::AgentCommand { timeout, .. } => (&self.agent_calls, *timeout + AGENT_MARGIN),
             _ => (&self.calls, limits.call),
         };
@@ -264,6 +269,9 @@ impl Session {
             HostRequest::CommitSnapshot { domain, owner } => self.commit_snapshot(domain, owner),
             HostRequest::RevertToSnapshot { domain, owner } => self.revert_to_snapshot(domain, owner),
             HostRequest::CopyDisks { machines } => self.copy_disks(machines),
+            HostRequest::SaveMemory { machines } => self.save_memory(machines),
+            HostRequest::LoadMemory { name, owner } => self.load_memory(name, owner),
+            HostRequest::SetClock { name, owner } => self.set_clock(name, owner),
             HostRequest::GrowVolume { name, capacity_bytes } => self.grow_volume(name, *capacity_bytes),
             HostRequest::AttachVolume { domain, owner, volume } => self.attach_volume(domain, owner, volume),
             HostRequest::DetachVolume { domain, owner, volume } => self.detach_volume(domain, owner, volume),

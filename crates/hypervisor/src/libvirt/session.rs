@@ -41,6 +41,7 @@ pub(super) struct MachineType {
     pub attach_volume: fn(&Session, &str, &Domain, &AttachedVolume) -> Outcome,
     pub detach_volume: fn(&Session, &str, &Domain, &AttachedVolume) -> Outcome,
     pub needs_volume_controller: bool,
+    pub saves_memory: bool,
     pub has_snapshot: fn(&Session, &str, &Domain, &DomainXml) -> Outcome<bool>,
     pub create_snapshot: OnDomain,
     pub commit_snapshot: OnDomain,

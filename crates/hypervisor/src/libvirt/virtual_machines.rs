@@ -12,9 +12,12 @@ use crate::{Boot, DomainSpec, HypervisorError};
 impl Session {
     pub(super) fn virtual_machine_xml(&self, spec: &DomainSpec) -> Result<String, HypervisorError> {
         let boot = self.boot_paths(&spec.boot)?;
+        let memory =
+            spec.saved_memory.as_ref().map(|volume| self.inherited_memory(spec, volume)).transpose()?;
         let volumes = PoolVolumes {
             pool: &self.pool,
             boot: boot.as_ref(),
+            memory: memory.as_ref(),
             without_apparmor: self.apparmor_denies_disks,
         };
         render_domain(spec, volumes, self.driver).map_err(|error| self.xml_error(&error))

@@ -342,5 +342,6 @@ fn domain(name: &str) -> DomainSpec {
         disks: Vec::new(),
         nics: Vec::new(),
         shares: Vec::new(),
+        saved_memory: None,
     }
 }

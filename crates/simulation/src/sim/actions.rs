@@ -583,5 +583,6 @@ fn foreign_domain(name: &str) -> DomainSpec {
         disks: Vec::new(),
         nics: Vec::new(),
         shares: Vec::new(),
+        saved_memory: None,
     }
 }

@@ -107,7 +107,14 @@ pub async fn load(
     let copies_of = |found: &DevMachine, positions: Vec<usize>| {
         let (domain, owner, _) = guest_of(found, &cluster, hypervisor.clone(), &ctx.clock);
         let volumes = volume_pairs(found, snapshot, &positions, capabilities.needs_short_volume_names);
-        DiskCopies { domain, owner, volumes, lacks_root: !positions.contains(&0), freezes_only: None }
+        DiskCopies {
+            domain,
+            owner,
+            volumes,
+            lacks_root: !positions.contains(&0),
+            freezes_only: None,
+            keeps_memory: false,
+        }
     };
     let whole =
         machines.iter().map(|found| copies_of(found, (0..=found.spec.machine.extra_disks.len()).collect()));

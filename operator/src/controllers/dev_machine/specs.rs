@@ -106,6 +106,7 @@ pub fn domain_spec(scope: &MachineScope, seed_uid: &str) -> Result<DomainSpec, R
         .collect(),
         nics: vec![nic(scope)?],
         shares: mounts.iter().map(|mount| Share { path: mount.host_path.clone() }).collect(),
+        saved_memory: None,
     })
 }
 

@@ -153,6 +153,8 @@ pub mod tests {
             hotplugged_disks: Vec::new(),
             attached_volumes: BTreeMap::new(),
             lacks_volume_controller: false,
+            has_saved_memory: false,
+            clock_is_behind: false,
             has_snapshot: None,
         }
     }

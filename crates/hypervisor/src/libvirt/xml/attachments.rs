@@ -9,6 +9,7 @@ pub(crate) const VOLUMES_NAMESPACE: &str = "https://seedbed.dev/libvirt/volumes/
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Attachments {
     /// The ID of the domain, which differs for each start. A container machine that reboots keeps its metadata, but not its volumes.
+    /// The list of a virtual machine that has loaded its memory has no ID.
     pub start: Option<u32>,
     pub volumes: BTreeMap<String, u64>,
 }
@@ -29,7 +30,11 @@ impl Attachments {
 
     /// Returns the volumes of the domain with this ID. A domain that is off has no ID.
     pub(crate) fn of_start(self, id: Option<u32>) -> BTreeMap<String, u64> {
-        if id.is_some() && id == self.start { self.volumes } else { BTreeMap::new() }
+        if id.is_some() && (self.start.is_none() || id == self.start) {
+            self.volumes
+        } else {
+            BTreeMap::new()
+        }
     }
 
     /// Renders the element without its namespace, which libvirt adds.

@@ -163,6 +163,7 @@ mod tests {
             disks: Vec::new(),
             nics: Vec::new(),
             shares: Vec::new(),
+            saved_memory: None,
         };
         let sources =
             ContainerSources { root: "/pool/root", images: "/pool/shared", environment: &[], disks };

@@ -6,6 +6,7 @@ use uuid::Uuid;
 
 use super::attachments::Attachments;
 use super::element::{Element, XmlError};
+use super::memory::{SavedMemory, is_clock_behind};
 use super::metadata::{listed_disks, metadata, owner_of};
 use super::virtiofs;
 use super::volume::format_name;
@@ -40,6 +41,8 @@ pub(crate) struct DomainXml {
     /// Serial and volume of each disk that is attached to a running container machine.
     pub hotplugged_disks: Vec<(String, String)>,
     pub attachments: Attachments,
+    pub saved_memory: Option<SavedMemory>,
+    pub clock_is_behind: bool,
     pub has_scsi_controller: bool,
     /// Number of free PCI Express ports for hot-plugged disks.
     pub free_ports: usize,
@@ -101,6 +104,7 @@ pub(crate) struct PoolVolumes<'a> {
     pub pool: &'a str,
     /// Host paths of kernel and initrd, required for [`Boot::Direct`].
     pub boot: Option<&'a BootPaths>,
+    pub memory: Option<&'a SavedMemory>,
     /// Whether QEMU can use the disks only without an AppArmor profile.
     pub without_apparmor: bool,
 }
@@ -122,7 +126,10 @@ pub(crate) fn render_domain(
         .attribute("type", domain_type)
         .child(Element::new("name").text(&spec.name))
         .child(Element::new("uuid").text(spec.uuid))
-        .child(metadata(&spec.owner, Some(&spec.spec_hash)))
+        .child(
+            metadata(&spec.owner, Some(&spec.spec_hash))
+                .children(volumes.memory.map(SavedMemory::with_namespace)),
+        )
         .child(Element::new("memory").attribute("unit", "bytes").text(spec.memory_bytes))
         .child(Element::new("vcpu").text(spec.cpus))
         .child(os(&spec.boot, volumes.boot, driver))
@@ -289,6 +296,16 @@ pub(crate) fn render_snapshot(name: &str, overlay: &str, disks: &[DiskXml]) -> R
         .render()
 }
 
+/// Renders a snapshot that writes the memory to this file on the host, and excludes all disks.
+pub(crate) fn render_memory_snapshot(path: &str, disks: &[DiskXml]) -> Result<String, XmlError> {
+    let excluded =
+        |disk: &DiskXml| Element::new("disk").attribute("name", &disk.target).attribute("snapshot", "no");
+    Element::new("domainsnapshot")
+        .child(Element::new("memory").attribute("snapshot", "external").attribute("file", path))
+        .child(Element::new("disks").children(disks.iter().map(excluded)))
+        .render()
+}
+
 /// Returns the domain's definition from the XML of a snapshot, unparsed, because it contains more than this
 /// module reads. For a domain that was running, the XML also contains the live state, which is ignored.
 pub(crate) fn snapshot_domain_xml(snapshot: &str) -> Option<String> {
@@ -335,6 +352,8 @@ pub(crate) fn parse_domain(xml: &str) -> Result<DomainXml, XmlError> {
         root_file: root_file(&root),
         hotplugged_disks: listed_disks(&root),
         attachments: Attachments::of(&root),
+        saved_memory: SavedMemory::of(&root),
+        clock_is_behind: is_clock_behind(&root),
         has_scsi_controller: root
             .all("devices")
             .flat_map(|devices| devices.all("controller"))
@@ -481,6 +500,7 @@ mod tests {
             ],
             nics: vec![NicSpec { network: "default.demo".to_owned(), mac: "52:54:00:00:00:01".to_owned() }],
             shares: Vec::new(),
+            saved_memory: None,
         }
     }
 
@@ -492,7 +512,7 @@ mod tests {
         let boot = BootPaths { kernel: "/pool/k".to_owned(), initrd: "/pool/i".to_owned() };
         let xml = render_domain(
             spec,
-            PoolVolumes { pool: "images", boot: Some(&boot), without_apparmor: false },
+            PoolVolumes { memory: None, pool: "images", boot: Some(&boot), without_apparmor: false },
             driver,
         )
         .unwrap();
@@ -502,7 +522,8 @@ mod tests {
     #[test]
     fn rendered_domain_survives_parsing() {
         let boot = BootPaths { kernel: "/pool/k".to_owned(), initrd: "/pool/i".to_owned() };
-        let volumes = PoolVolumes { pool: "images", boot: Some(&boot), without_apparmor: false };
+        let volumes =
+            PoolVolumes { memory: None, pool: "images", boot: Some(&boot), without_apparmor: false };
         let domain = parse_domain(&render_domain(&spec(), volumes, Driver::Qemu).unwrap()).unwrap();
         assert_eq!(
             domain,
@@ -525,6 +546,8 @@ mod tests {
                 root_file: None,
                 hotplugged_disks: Vec::new(),
                 attachments: Attachments::default(),
+                saved_memory: None,
+                clock_is_behind: false,
                 has_scsi_controller: true,
                 free_ports: 0,
                 without_apparmor: false,
@@ -538,7 +561,7 @@ mod tests {
             format!("<capabilities><host><secmodel><model>{model}</model></secmodel></host></capabilities>")
         };
         assert!(has_apparmor(&host("apparmor")) && !has_apparmor(&host("selinux")));
-        let volumes = PoolVolumes { pool: "images", boot: None, without_apparmor: true };
+        let volumes = PoolVolumes { memory: None, pool: "images", boot: None, without_apparmor: true };
         assert!(
             parse_domain(&render_domain(&spec(), volumes, Driver::Qemu).unwrap()).unwrap().without_apparmor
         );

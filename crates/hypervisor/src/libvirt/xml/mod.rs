@@ -5,6 +5,7 @@ mod container;
 mod container_init;
 mod domain;
 mod element;
+mod memory;
 mod metadata;
 mod network;
 mod pool;
@@ -19,9 +20,11 @@ pub(crate) use container::{
 pub(crate) use container_init::with_current_init;
 pub(crate) use domain::{
     BootPaths, DiskXml, DomainXml, Driver, PoolVolumes, has_apparmor, next_disk_letter, parse_domain,
-    render_domain, render_hotplug_disk, render_nic, render_scsi_disk, render_snapshot, snapshot_domain_xml,
+    render_domain, render_hotplug_disk, render_memory_snapshot, render_nic, render_scsi_disk,
+    render_snapshot, snapshot_domain_xml,
 };
 pub(crate) use element::XmlError;
+pub(crate) use memory::{CLOCK_NAMESPACE, MEMORY_NAMESPACE, STOPPED_CLOCK, SavedMemory, for_loading};
 pub(crate) use metadata::{
     ATTACHED_NAMESPACE, NAMESPACE, check_format, parse_disk_list, parse_metadata, render_disk_list,
 };

@@ -31,6 +31,8 @@ pub(crate) struct VolumeXml {
     pub is_raw: bool,
     /// The name of the file below an overlay.
     pub backing: Option<String>,
+    /// When the file was last changed, in nanoseconds since 1970.
+    pub modified: Option<u128>,
 }
 
 pub(crate) fn parse_volume(xml: &str) -> Result<VolumeXml, XmlError> {
@@ -41,7 +43,15 @@ pub(crate) fn parse_volume(xml: &str) -> Result<VolumeXml, XmlError> {
     Ok(VolumeXml {
         is_raw: matches!(format, None | Some("raw" | "iso")),
         backing: backing.map(str::to_owned),
+        modified: modification_time(&root),
     })
+}
+
+/// libvirt writes nine digits after the point, or no point.
+fn modification_time(volume: &Element) -> Option<u128> {
+    let text = volume.get("target")?.get("timestamps")?.get("mtime")?.text.trim();
+    let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
+    format!("{seconds}{fraction:0<9}").parse().ok()
 }
 
 /// Renders a backup of disks, such as `vda`, to the paths of existing qcow2 volumes.

@@ -36,6 +36,9 @@ pub(super) fn is_creation(call: &Call) -> bool {
         | Verb::SetLink
         | Verb::CreateSnapshot
         | Verb::CopyDisks
+        | Verb::SaveMemory
+        | Verb::LoadMemory
+        | Verb::SetClock
         | Verb::CommitSnapshot
         | Verb::RevertToSnapshot
         | Verb::Host

@@ -48,6 +48,9 @@ pub(crate) fn order_violation(call: &Call, contents: &Inventory) -> Option<Strin
         | Verb::SetLink
         | Verb::CreateSnapshot
         | Verb::CopyDisks
+        | Verb::SaveMemory
+        | Verb::LoadMemory
+        | Verb::SetClock
         | Verb::CommitSnapshot
         | Verb::RevertToSnapshot
         | Verb::Host

@@ -22,6 +22,9 @@ pub(crate) fn foreign_object(call: &Call, contents: &Inventory) -> Option<String
         | Verb::DetachVolume
         | Verb::CreateSnapshot
         | Verb::CopyDisks
+        | Verb::SaveMemory
+        | Verb::LoadMemory
+        | Verb::SetClock
         | Verb::CommitSnapshot
         | Verb::RevertToSnapshot => {
             let found = contents.domains.iter().find(|d| d.name == call.object)?;

@@ -118,6 +118,9 @@ impl InvariantChecker {
             | Verb::SetLink
             | Verb::CreateSnapshot
             | Verb::CopyDisks
+            | Verb::SaveMemory
+            | Verb::LoadMemory
+            | Verb::SetClock
             | Verb::CommitSnapshot
             | Verb::Host
             | Verb::Inventory
