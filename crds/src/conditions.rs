@@ -140,7 +140,7 @@ reasons! {
     RequestRejected => "Fix the cause that the API server's response in the message describes. The operator retries the request.",
     /// `spec.paused` is true, so the operator changes nothing.
     Paused => "Set spec.paused to false to continue.",
-    /// The cluster's machines are shutting down for hibernation.
+    /// The cluster's machines are shutting down for hibernation, or are saving their memory.
     Hibernating => "Wait. A guest that does not shut down within two minutes is forced off.",
     /// The cluster's machines are off, because of `spec.powerState` or a schedule.
     Hibernated => "To start the cluster, run kubectl seedbed cluster wake NAME, or set spec.powerState of the DevCluster to Running.",

@@ -172,7 +172,7 @@ pub struct DevClusterSpec {
     /// cluster hibernates after the upgrade has finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power_state: Option<ClusterPowerState>,
-    /// Schedules during which the cluster hibernates, even though `powerState` is `Running`.
+    /// Schedules during which the cluster hibernates, even though `powerState` is `Running`, and whether it keeps its memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hibernation: Option<Hibernation>,
     /// The age at which the operator deletes the cluster with its data, such as `8h`. The operator emits a warning one
@@ -200,6 +200,16 @@ pub struct DevClusterSpec {
 }
 
 impl DevClusterSpec {
+    /// Returns true if the cluster hibernates at certain times.
+    pub fn has_hibernation_schedule(&self) -> bool {
+        self.hibernation.as_ref().is_some_and(|hibernation| !hibernation.schedules.is_empty())
+    }
+
+    /// Returns true if the cluster saves its memory when it hibernates.
+    pub fn keeps_memory(&self) -> bool {
+        self.hibernation.as_ref().is_some_and(|hibernation| hibernation.keep_memory)
+    }
+
     /// Returns how long a final snapshot of the cluster is kept.
     pub fn final_snapshot_lifetime(&self) -> kube::core::Duration {
         let given = self.final_snapshot.as_ref().and_then(|settings| settings.expire_after);

@@ -16,14 +16,19 @@ pub enum ClusterPowerState {
     Hibernated,
 }
 
-/// The schedules during which a cluster hibernates.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// When and how a cluster hibernates.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Hibernation {
     /// The cluster hibernates from each `start` of a schedule until the next `end` of that schedule. A start is ignored
     /// if the cluster was created after it, or if the annotation `seedbed.dev/woken-at` contains a later time.
+    #[serde(default)]
     #[schemars(length(max = 16))]
     pub schedules: Vec<HibernationSchedule>,
+    /// If true, the machines save their memory to disk instead of shutting down. The cluster then wakes in seconds, and no container
+    /// restarts. This needs virtual machines.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_memory: bool,
 }
 
 /// A recurring period, such as every night.
@@ -51,17 +56,24 @@ pub struct HibernationStatus {
     pub stage: HibernationStage,
     /// When the cluster reached this stage.
     pub since: Time,
+    /// The disk space of the host that the saved memory of the machines counts for. Absent if the machines were shut down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved_memory_bytes: Option<i64>,
 }
 
 open_enum! {
     /// A stage of hibernation.
     pub enum HibernationStage {
+        /// The machines are paused, and their memory is saved to disk.
+        SavingMemory,
         /// The workers are shutting down, while the control plane still responds.
         StoppingWorkers,
         /// The control plane nodes are shutting down.
         StoppingControlPlanes,
         /// All machines are off, and their memory is available to other clusters.
         Hibernated,
+        /// The saved memory of the machines is loaded. None of them runs yet.
+        LoadingMemory,
         /// The memory of the machines is reserved again, and they are starting.
         Waking,
     }

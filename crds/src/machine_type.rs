@@ -34,6 +34,16 @@ impl MachineType {
     pub fn is_container(self) -> bool {
         self == Self::Libvirt(DomainType::Lxc)
     }
+
+    /// Fails with the reason if the memory of such machines cannot be saved.
+    pub fn check_keep_memory(self) -> Result<(), &'static str> {
+        if self.is_container() {
+            return Err(
+                "container machines share the kernel of their host, so only virtual machines can keep their memory",
+            );
+        }
+        Ok(())
+    }
 }
 
 impl HypervisorHostSpec {

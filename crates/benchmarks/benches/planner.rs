@@ -56,7 +56,12 @@ fn ready() -> MachineObservation {
             cidata_volume: Observed::Known(true),
         },
         capacity: Observed::Known(Ok(())),
-        domain: Observed::Known(Some(Domain { power: Power::Running, connected: true, foreign_owner: None })),
+        domain: Observed::Known(Some(Domain {
+            power: Power::Running,
+            connected: true,
+            clock_is_behind: false,
+            foreign_owner: None,
+        })),
         join: JoinObservation {
             is_needed: true,
             is_accepted: Observed::Known(true),

@@ -8,6 +8,8 @@ use seedbed_crds::conditions::Reason;
 use seedbed_crds::{HibernationStage as Stage, MachineRole};
 
 use crate::conditions::ReadySummary;
+use crate::decision::{Decision, RequeueHint, wait};
+use crate::effect::Effect as _;
 
 /// How long a cluster that wakes may be unhealthy before its conditions say so.
 pub const WAKE_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
@@ -26,6 +28,38 @@ pub enum Rest {
     /// It is neither created nor started.
     StayOff,
     ShutDown,
+    /// It does nothing, because its cluster executes this effect on all machines.
+    Await(Effect),
+}
+
+crate::effect::effects! {
+    #[derive(Copy)]
+    pub enum Effect of "DevCluster" {
+        SaveMemory => "saving the memory of the machines",
+        LoadMemory => "loading the memory of the machines",
+    }
+}
+
+impl Effect {
+    /// Returns the reason that the cluster and its machines report meanwhile.
+    pub fn reason(self) -> Reason {
+        match self {
+            Self::SaveMemory => Reason::Hibernating,
+            Self::LoadMemory => Reason::Waking,
+        }
+    }
+
+    pub fn summary(self) -> ReadySummary {
+        ReadySummary::Progressing(self.reason(), self.describe().to_owned())
+    }
+}
+
+/// Decides whether the memory can be saved or loaded now. A machine that does not await that yet would resume or start its guest.
+pub fn decide_memory(effect: Effect, all_machines_await_it: bool) -> Decision<Effect> {
+    if all_machines_await_it {
+        return Decision::Run(effect);
+    }
+    wait(effect.reason(), effect.describe(), RequeueHint::Soon)
 }
 
 /// Returns true in the stages in which the cluster does nothing but hibernate. A stage of a later version is one of them.
@@ -36,6 +70,8 @@ pub fn is_resting(stage: Option<Stage>) -> bool {
 pub fn rest(stage: Option<Stage>, role: MachineRole) -> Option<Rest> {
     match (stage?, role) {
         (Stage::Waking, _) => None,
+        (Stage::SavingMemory, _) => Some(Rest::Await(Effect::SaveMemory)),
+        (Stage::LoadingMemory, _) => Some(Rest::Await(Effect::LoadMemory)),
         (Stage::StoppingWorkers, MachineRole::ControlPlane) | (Stage::Other(_), _) => Some(Rest::StayOff),
         _ => Some(Rest::ShutDown),
     }

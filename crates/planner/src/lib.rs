@@ -50,6 +50,7 @@ pub fn all_effects() -> Vec<(&'static str, &'static str)> {
     [
         names::<cluster::Effect>(),
         names::<expiry::Effect>(),
+        names::<hibernation::Effect>(),
         names::<volumes::Effect>(),
         names::<machine::Effect>(),
         names::<machine::settings::Effect>(),

@@ -32,6 +32,7 @@ use seedbed_crds::{BootstrapPhase, MachineRole};
 
 use crate::Observed;
 use crate::decision::{self, RequeueHint, stalled, unknown, wait};
+use crate::effect::Effect as _;
 use crate::hibernation::Rest;
 
 /// How many times kubeadm fails on a machine before it needs the user.
@@ -69,6 +70,8 @@ pub struct Domain {
     pub power: Power,
     /// Whether the host connects the domain to its network. Only observed while the guest is running.
     pub connected: bool,
+    /// Whether the guest's clock has not been set since its memory was saved.
+    pub clock_is_behind: bool,
     /// The owner in the domain's metadata if it is not this machine.
     pub foreign_owner: Option<String>,
 }
@@ -184,6 +187,7 @@ crate::effect::effects! {
         StartDomain => "starting the machine",
         /// Resume the suspended libvirt domain.
         ResumeDomain => "resuming the machine",
+        SetClock => "setting the clock of the guest",
         /// Suspend the libvirt domain.
         SuspendDomain => "suspending the machine",
         /// Ask the guest to shut down.
@@ -243,6 +247,9 @@ pub type Decision = decision::Decision<Effect>;
 pub fn decide(observed: &MachineObservation) -> Decision {
     if observed.paused {
         return wait(Reason::Paused, "spec.paused of the DevCluster is true", RequeueHint::Resync);
+    }
+    if let Some(Rest::Await(effect)) = observed.power.rest {
+        return wait(effect.reason(), effect.describe(), RequeueHint::Resync);
     }
     let domain = known!(observed.domain, Reason::HostUnreachable);
     let has_joined =

@@ -68,6 +68,8 @@ pub const SEQUENCE_ANNOTATION: &str = "seedbed.dev/pool-sequence";
 pub const PREPARED_ANNOTATION: &str = "seedbed.dev/prepared-at";
 /// Annotation of a member with the time at which it was bound to its claim.
 pub const CLAIMED_ANNOTATION: &str = "seedbed.dev/claimed-at";
+/// The reason of the events that say why an operation does without the memory of machines.
+pub const MEMORY_NOT_KEPT_EVENT: &str = "MemoryNotKept";
 /// Finalizer of every object whose deletion requires a clean-up on a host.
 pub const FINALIZER: &str = "seedbed.dev/cleanup";
 

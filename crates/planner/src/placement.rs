@@ -58,6 +58,7 @@ enum Exclusion {
     NoAddresses,
     RangeConflict,
     NoEtcd,
+    NoSavedMemory,
     Simulated,
     NotSelected,
     Emulated,
@@ -78,6 +79,7 @@ impl Exclusion {
             Self::NoAddresses => "no free range in nodeAddressRange",
             Self::RangeConflict => "the ranges in spec.network are not available on the host",
             Self::NoEtcd => "a simulated host supports only one control plane node",
+            Self::NoSavedMemory => "spec.hibernation.keepMemory needs virtual machines",
             Self::Simulated => "a simulated host is chosen only with spec.hostSelector",
             Self::NotSelected => "spec.hostSelector does not match",
             Self::Emulated => "emulated CPUs",
@@ -154,6 +156,9 @@ fn exclusion(cluster: &NewCluster<'_>, host: &Host<'_>, has_real_hosts: bool) ->
         _ if !admits_namespace(host.spec, cluster.namespace_labels) => Some(Exclusion::OtherNamespaces),
         _ if host.spec.unschedulable => Some(Exclusion::Unschedulable),
         _ if is_simulated && cluster.spec.control_plane.replicas > 1 => Some(Exclusion::NoEtcd),
+        _ if cluster.spec.keeps_memory() && host.spec.machine_type().is_container() => {
+            Some(Exclusion::NoSavedMemory)
+        }
         _ => address_problem(cluster.spec, host),
     }
 }

@@ -17,7 +17,7 @@ use crate::error::ReconcileError;
 use crate::hosts::capacity::{claim, disk_claim, held, reported_capacity, resource_request};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
-use crate::resources::cluster::{is_hibernated, is_waking};
+use crate::resources::cluster::{is_hibernated, is_waking, saved_memory_bytes};
 use crate::resources::conditions::HasConditions;
 use crate::resources::{machine, snapshot, volumes};
 
@@ -138,9 +138,9 @@ impl<'a> Needs<'a> {
             let Some(host) = host_of(cluster) else { continue };
             let demand = demands.entry(host).or_default();
             demand.node_cidrs.push(node_cidr(cluster));
-            demand
-                .allocated
-                .extend(counts(cluster).then(|| disk_claim(volumes::bytes(volumes::in_status(cluster)))));
+            let stored =
+                volumes::bytes(volumes::in_status(cluster)).saturating_add(saved_memory_bytes(cluster));
+            demand.allocated.extend(counts(cluster).then(|| disk_claim(stored)));
             if cluster.metadata.deletion_timestamp.is_none() && counts(cluster) {
                 let namespace = namespace(cluster);
                 demand

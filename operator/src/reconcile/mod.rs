@@ -15,6 +15,7 @@ pub mod local_volumes;
 pub mod power;
 pub mod reservations;
 pub mod runner;
+pub mod saved_memory;
 pub mod snapshots;
 pub mod status_writer;
 pub mod volume_capacity;

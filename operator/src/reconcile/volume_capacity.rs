@@ -13,9 +13,10 @@ use crate::hosts::capacity::{claim, disk_claim, host_capacity};
 use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::reconcile::reservations::Reservations;
+use crate::resources::cluster::saved_memory_bytes;
 use crate::resources::{machine, member, volumes};
 
-/// Returns the disk space that snapshots and the volumes of clusters hold of the host.
+/// Returns the disk space that snapshots, and the volumes and the saved memory of clusters, hold of the host.
 pub fn stored_bytes(host: &str, ctx: &ControllerContext) -> u64 {
     stored_bytes_without(host, &BTreeSet::new(), ctx)
 }
@@ -30,6 +31,7 @@ pub fn stored_bytes_without(host: &str, cluster_uids: &BTreeSet<String>, ctx: &C
     let bytes = |found: &DevCluster| {
         let report = found.metadata.uid.as_ref().and_then(|uid| ctx.volume_reports.get(uid, now));
         volumes::bytes(report.as_ref().map_or(volumes::in_status(found), |report| &report.volumes))
+            .saturating_add(saved_memory_bytes(found))
     };
     readable(&clusters).filter(counts).map(bytes).fold(ctx.caches.snapshot_bytes(host), u64::saturating_add)
 }

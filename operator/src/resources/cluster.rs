@@ -65,6 +65,12 @@ pub fn hibernation_stage(cluster: &DevCluster) -> Option<HibernationStage> {
     }
 }
 
+/// Returns the disk space that the memory of a hibernated cluster counts for; 0 if it has not kept its memory.
+pub fn saved_memory_bytes(cluster: &DevCluster) -> u64 {
+    let hibernation = cluster.status.as_ref().and_then(|status| status.hibernation.as_ref());
+    hibernation.and_then(|found| found.saved_memory_bytes).map_or(0, i64::unsigned_abs)
+}
+
 /// Returns true if the cluster's machines hold no memory.
 pub fn is_hibernated(cluster: &DevCluster) -> bool {
     hibernation_stage(cluster) == Some(HibernationStage::Hibernated)
@@ -72,8 +78,8 @@ pub fn is_hibernated(cluster: &DevCluster) -> bool {
 
 /// Returns true if the cluster is hibernated, and about to get its memory back.
 pub fn is_waking(cluster: &DevCluster) -> bool {
-    let is_told_to =
-        cluster.spec.power_state != Some(ClusterPowerState::Hibernated) && cluster.spec.hibernation.is_none();
+    let is_told_to = cluster.spec.power_state != Some(ClusterPowerState::Hibernated)
+        && !cluster.spec.has_hibernation_schedule();
     let waits = cluster
         .condition(condition::READY)
         .is_some_and(|ready| ready.reason == Reason::InsufficientCapacity.as_str());

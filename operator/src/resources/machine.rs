@@ -81,6 +81,12 @@ pub fn is_hibernated(machine: &DevMachine) -> bool {
     machine.condition(condition::READY).is_some_and(|ready| ready.reason == Reason::Hibernated.as_str())
 }
 
+/// Returns true if the machine has reported that it waits until its cluster has saved or loaded its memory.
+pub fn awaits_memory(machine: &DevMachine) -> bool {
+    let reasons = [Reason::Hibernating.as_str(), Reason::Waking.as_str()];
+    machine.condition(condition::READY).is_some_and(|ready| reasons.contains(&ready.reason.as_str()))
+}
+
 /// Returns the progress of kubeadm on the machine; none if it has not started.
 pub fn bootstrap(machine: &DevMachine) -> Option<&BootstrapStatus> {
     machine.status.as_ref()?.bootstrap.as_ref()

@@ -95,6 +95,9 @@ fn decide_running(observed: &MachineObservation, domain: &Domain, outage: Option
     if observed.power.desired == DesiredPowerState::Suspended {
         return Decision::Run(Effect::SuspendDomain);
     }
+    if domain.clock_is_behind {
+        return Decision::Run(Effect::SetClock);
+    }
     if outage.is_some() { rest(outage) } else { decide_bootstrap(observed) }
 }
 

@@ -9,7 +9,7 @@ use super::*;
 use crate::decision::Wait;
 
 fn domain(power: Power) -> Domain {
-    Domain { power, connected: true, foreign_owner: None }
+    Domain { power, connected: true, clock_is_behind: false, foreign_owner: None }
 }
 
 fn new_machine(role: MachineRole) -> MachineObservation {

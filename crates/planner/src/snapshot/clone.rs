@@ -179,7 +179,7 @@ impl CloneOptions {
         if spec.deletion_policy != DeletionPolicy::Delete {
             notes.push(format!("the clone has deletionPolicy Delete, unlike {source}"));
         }
-        if spec.hibernation.as_ref().is_some_and(|hibernation| !hibernation.schedules.is_empty()) {
+        if spec.has_hibernation_schedule() {
             notes.push(format!("the clone hibernates at the same times as {source}"));
         }
         notes

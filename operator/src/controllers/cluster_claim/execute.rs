@@ -77,7 +77,7 @@ async fn bind(
         },
         "spec": {"powerState": null},
     });
-    if member.spec.hibernation.is_some() {
+    if member.spec.has_hibernation_schedule() {
         patch["metadata"]["annotations"][names::WOKEN_ANNOTATION] = json!(now);
     }
     let pool = ctx.caches.cluster_pool(&metadata::namespace(claim), &claim.spec.pool_ref.name);

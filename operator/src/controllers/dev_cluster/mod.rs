@@ -17,6 +17,7 @@ mod orphaned_nodes;
 mod placement;
 mod pod_problems;
 mod predecessor;
+mod saved_memory;
 mod scope;
 mod settings;
 mod status;

@@ -61,6 +61,11 @@ pub async fn validate(
         }
         result => warnings.extend(result.err()),
     }
+    if spec.keeps_memory()
+        && let Err(why) = host.spec.machine_type().check_keep_memory()
+    {
+        return problem(Reason::InvalidSpec, format!("spec.hibernation.keepMemory: {why}: remove the field"));
+    }
     if let Some(message) = super::dns_records::invalid_alias(spec) {
         return problem(Reason::InvalidSpec, message);
     }

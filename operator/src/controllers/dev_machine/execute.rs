@@ -90,6 +90,7 @@ pub async fn execute(
         }
         Effect::DefineDomain => host.define_domain(&domain_spec(scope, &ctx.seed_uid)?).await?,
         Effect::StartDomain | Effect::ResumeDomain => host.start_domain(&domain, owner).await?,
+        Effect::SetClock => host.set_clock(&domain, owner).await?,
         Effect::SuspendDomain => host.suspend_domain(&domain, owner).await?,
         Effect::ShutDown => {
             shut_down(scope, &domain).await?;

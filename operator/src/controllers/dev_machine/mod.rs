@@ -41,7 +41,7 @@ use crate::reconcile::delete::delete;
 use crate::reconcile::runner::run_controller;
 use crate::reconcile::{ControllerContext, finalizer};
 use crate::resources::cluster::is_initialized;
-use crate::resources::machine::{is_bootstrapped, is_hibernated, is_resuming};
+use crate::resources::machine::{awaits_memory, is_bootstrapped, is_hibernated, is_resuming};
 use crate::runtime::effect;
 
 /// Interval at which a kubelet's requests for a serving certificate are read.
@@ -190,7 +190,7 @@ async fn is_pool_deleted(machine: &DevMachine, ctx: &ControllerContext) -> Resul
 /// after a start of the operator. A healthy node would be reported as Unknown for a moment otherwise.
 fn is_initial_sync_pending(scope: &MachineScope) -> bool {
     // These have no healthy node, and the watches need seconds to find out that the control plane is off.
-    if is_hibernated(&scope.machine) || is_resuming(&scope.machine) {
+    if is_hibernated(&scope.machine) || awaits_memory(&scope.machine) || is_resuming(&scope.machine) {
         return false;
     }
     let cluster = &scope.cluster;

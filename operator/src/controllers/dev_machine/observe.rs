@@ -77,6 +77,7 @@ async fn domain(scope: &MachineScope, details: &mut StatusDetails) -> Observed<O
                 PowerState::Crashed => Power::Crashed,
             },
             connected: d.connected,
+            clock_is_behind: d.clock_is_behind,
             foreign_owner: foreign_owner(d, &scope.owner),
         });
         details.domain = found;
@@ -239,7 +240,7 @@ pub async fn observe(
         certificates: CertificatesObservation { serving_request: false, expired: false },
     };
     let is_off = details.domain.as_ref().is_none_or(|domain| domain.power == PowerState::Off);
-    if observed.power.replaced || observed.power.rest.is_some_and(|rest| rest == Rest::ShutDown || is_off) {
+    if observed.power.replaced || observed.power.rest.is_some_and(|rest| rest != Rest::StayOff || is_off) {
         return (observed, details);
     }
     if let Some(domain) = &details.domain {

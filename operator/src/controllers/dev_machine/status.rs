@@ -178,7 +178,7 @@ fn stage(effect: Effect) -> (Reason, &'static str) {
         | Effect::RecordSuccess
         | Effect::RecordFailure => (Reason::Bootstrapping, "kubeadm is running"),
         Effect::ApplyNodeSettings => (Reason::NodeNotReady, "applying labels and pod CIDR to the node"),
-        Effect::ApproveServingCertificate | Effect::RenewCertificates => {
+        Effect::ApproveServingCertificate | Effect::RenewCertificates | Effect::SetClock => {
             (Reason::NodeNotReady, effect.describe())
         }
         Effect::CordonForResize | Effect::Evict => {
@@ -201,7 +201,10 @@ fn stage(effect: Effect) -> (Reason, &'static str) {
 /// progressing.
 fn phase(summary: &ReadySummary, is_deleting: bool) -> &'static str {
     match summary {
-        ReadySummary::Progressing(Reason::Deleting | Reason::Paused, _) => summary.phase(),
+        ReadySummary::Progressing(
+            Reason::Deleting | Reason::Paused | Reason::Hibernating | Reason::Waking,
+            _,
+        ) => summary.phase(),
         ReadySummary::Progressing(reason, _) => match reason {
             Reason::DrainBlocked | Reason::WaitingForFinalSnapshot | Reason::WaitingForReplacement
                 if is_deleting =>

@@ -179,8 +179,11 @@ mod tests {
     #[test]
     fn pool_wakes_with_its_cluster() {
         let mut cluster = new_cluster();
-        let waking =
-            HibernationStatus { stage: HibernationStage::Waking, since: Time(Timestamp::UNIX_EPOCH) };
+        let waking = HibernationStatus {
+            stage: HibernationStage::Waking,
+            since: Time(Timestamp::UNIX_EPOCH),
+            saved_memory_bytes: None,
+        };
         cluster.status.get_or_insert_default().hibernation = Some(waking);
         let scope = PoolScope {
             pool: new_pool(),

@@ -138,7 +138,7 @@ fn patch(cluster: &DevCluster, wanted: ClusterPowerState, now: Timestamp) -> Opt
     if cluster.spec.power_state.unwrap_or(ClusterPowerState::Running) != wanted {
         patch["spec"]["powerState"] = json!(wanted);
     }
-    if wanted == ClusterPowerState::Running && cluster.spec.hibernation.is_some() {
+    if wanted == ClusterPowerState::Running && cluster.spec.has_hibernation_schedule() {
         patch["metadata"]["annotations"][WOKEN_ANNOTATION] = json!(now.strftime("%FT%TZ").to_string());
     }
     Some(patch).filter(|patch| *patch != json!({}))
@@ -196,7 +196,8 @@ mod tests {
             serde_saphyr::from_str(crate::bundled::SAMPLE.split("---").next().unwrap()).unwrap();
         let wake = |cluster: &DevCluster| patch(cluster, ClusterPowerState::Running, Timestamp::UNIX_EPOCH);
         assert_eq!(wake(&cluster), None);
-        cluster.spec.hibernation = Some(seedbed_crds::Hibernation { schedules: Vec::new() });
+        let night = json!({"start": "0 20 * * *", "end": "0 7 * * *", "timeZone": "UTC"});
+        cluster.spec.hibernation = serde_json::from_value(json!({"schedules": [night]})).unwrap();
         assert_eq!(
             wake(&cluster),
             Some(json!({"metadata": {"annotations": {WOKEN_ANNOTATION: "1970-01-01T00:00:00Z"}}}))

@@ -154,7 +154,7 @@ fn until_awake(
     now: Timestamp,
 ) -> (ReadySummary, Option<HibernationStatus>) {
     match &old {
-        Some(HibernationStatus { stage: HibernationStage::Waking, since }) => {
+        Some(HibernationStatus { stage: HibernationStage::Waking, since, .. }) => {
             hibernation::while_waking(&own, now.duration_since(since.0))
                 .map_or((own, None), |waking| (waking, old))
         }
@@ -167,6 +167,7 @@ fn until_awake(
 pub fn build_hibernation(
     cluster: &DevCluster,
     stage: HibernationStage,
+    saved_memory_bytes: Option<i64>,
     summary: &ReadySummary,
     now: Timestamp,
 ) -> DevClusterStatus {
@@ -191,7 +192,7 @@ pub fn build_hibernation(
             cluster.metadata.generation,
             now,
         ),
-        hibernation: Some(HibernationStatus { stage, since }),
+        hibernation: Some(HibernationStatus { stage, since, saved_memory_bytes }),
         ready_nodes: Some(0),
         nodes_summary: status.desired_nodes.map(|desired| format!("0/{desired}")),
         ..status
@@ -506,8 +507,11 @@ mod tests {
     #[test]
     fn waking_cluster_names_a_missing_mount() {
         let mut scope = scope("False", "MountNotFound");
-        let waking =
-            HibernationStatus { stage: HibernationStage::Waking, since: Time(Timestamp::UNIX_EPOCH) };
+        let waking = HibernationStatus {
+            stage: HibernationStage::Waking,
+            since: Time(Timestamp::UNIX_EPOCH),
+            saved_memory_bytes: None,
+        };
         scope.cluster.status.get_or_insert_default().hibernation = Some(waking.clone());
         scope.view = CachedState::unknown("the API server does not respond");
         let cluster = reconciled(scope, &complete());
