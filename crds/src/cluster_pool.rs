@@ -53,6 +53,10 @@ pub struct ClusterPoolSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 500))]
     pub running: Option<i32>,
+    /// If true, new members get `spec.hibernation.keepMemory`, so that a claim wakes a hibernated one in seconds. This needs
+    /// virtual machines.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_memory: bool,
     /// The limit on the number of members, including the claimed ones. If unset, only the capacity of the hosts limits it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1000))]

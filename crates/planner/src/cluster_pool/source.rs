@@ -43,6 +43,15 @@ impl Source {
         }
     }
 
+    /// Returns the same with the settings that the pool adds.
+    pub fn member_of(&self, pool: &ClusterPoolSpec, member: &str) -> DevCluster {
+        let mut cluster = self.cluster(member);
+        if pool.keep_memory {
+            cluster.spec.hibernation.get_or_insert_default().keep_memory = true;
+        }
+        cluster
+    }
+
     /// Returns the disk space of the volumes with which a member starts.
     pub fn storage_bytes(&self) -> u64 {
         match self {

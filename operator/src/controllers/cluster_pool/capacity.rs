@@ -78,7 +78,7 @@ pub async fn observe(
     tenants.retain(|tenant| tenant.turn <= turn);
     admission::admit(&mut hosts, &tenants);
     let next_member = NewCluster {
-        spec: &source.cluster(next).spec,
+        spec: &source.member_of(&scope.pool.spec, next).spec,
         claim: Claim { namespace: &namespace, request: request(source, next) },
         namespace_labels: &labels.remove(&namespace).unwrap_or_default(),
     };

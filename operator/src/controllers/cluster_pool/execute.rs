@@ -61,7 +61,7 @@ pub async fn execute(effect: Effect, scope: &Scope, ctx: &ControllerContext) -> 
 }
 
 fn new_member(NewMember { name, sequence, host }: &NewMember, source: &Source, scope: &Scope) -> DevCluster {
-    let mut cluster = source.cluster(name);
+    let mut cluster = source.member_of(&scope.pool.spec, name);
     cluster.spec.host_ref = Some(LocalReference { name: host.clone() });
     cluster.spec.host_selector = None;
     cluster.labels_mut().insert(names::CLUSTER_POOL_LABEL.to_owned(), scope.pool.name_any());
