@@ -33,7 +33,7 @@ use crate::lifetime;
     printcolumn(name = "Host", type_ = "string", json_path = ".status.host", priority = 1, description = "The host that stores the disks."),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].reason", priority = 1, description = "The reason of the Ready condition."),
     printcolumn(name = "Message", type_ = "string", json_path = ".status.conditions[?(@.type=='Ready')].message", priority = 1, description = "A message that explains the state and what to do."),
-    validation = Rule::new(same(&["clusterRef", "importHostRef"])).message("the spec of a ClusterSnapshot cannot be changed, except for expireAfter: create another one")
+    validation = Rule::new(same(&["clusterRef", "importHostRef", "keepMemory"])).message("the spec of a ClusterSnapshot cannot be changed, except for expireAfter: create another one")
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.clusterRef) != has(self.importHostRef)", "clusterRef must name the DevCluster to take the snapshot of, such as {name: demo}, and cannot be combined with importHostRef"))]
@@ -44,6 +44,10 @@ pub struct ClusterSnapshotSpec {
     /// The `HypervisorHost` to which `kubectl seedbed snapshot import` uploads the disks. Only that command sets it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub import_host_ref: Option<LocalReference>,
+    /// If true, the snapshot also has the memory of the machines, which are paused while it is taken. A restore then takes seconds, and no
+    /// container restarts. This needs virtual machines.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_memory: bool,
     /// The time after which the operator deletes the snapshot, counted from when it was taken, such as `72h`. The
     /// operator emits a warning one hour before the deletion, or, if the duration is under four hours, when a quarter
     /// of it is left. You can change or remove the field at any time. If unset, the snapshot is kept until you delete
@@ -85,6 +89,9 @@ pub struct ClusterSnapshotStatus {
     /// the snapshot shares blocks with machines or other snapshots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<String>,
+    /// How much of `size` is the memory of the machines. Absent if the snapshot has only their disks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_size: Option<String>,
     /// When the snapshot was completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken_at: Option<Time>,
@@ -153,4 +160,21 @@ pub struct MachineSource {
     /// The DNS domain that the Ingresses in the snapshot use.
     #[schemars(length(max = 253))]
     pub ingress_domain: String,
+    /// Set if the machine continues with its memory from the snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<SourceMemory>,
+}
+
+/// What a machine needs to continue with its memory from a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SourceMemory {
+    /// The UUID of the libvirt domain that had the memory.
+    #[serde(rename = "domainUUID")]
+    #[schemars(length(max = 36))]
+    pub domain_uuid: String,
+    /// The revision that etcd has to reach, so that clients from before the restore list their objects again. If absent, etcd is rebuilt
+    /// with a higher revision, which restarts the control plane.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd_revision: Option<i64>,
 }

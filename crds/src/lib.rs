@@ -56,6 +56,7 @@ pub use cluster_restore::{
 };
 pub use cluster_snapshot::{
     ClusterSnapshot, ClusterSnapshotSpec, ClusterSnapshotStatus, ClusterSource, MachineSource, PoolSource,
+    SourceMemory,
 };
 pub use cluster_upgrade::{
     Approval, ClusterUpgrade, ClusterUpgradeSpec, ClusterUpgradeStatus, OnFailureAfterCommit, PreflightCheck,

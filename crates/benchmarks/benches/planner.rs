@@ -24,6 +24,7 @@ fn ready() -> MachineObservation {
         power: PowerObservation {
             rest: None,
             replaced: false,
+            awaits_memory: false,
             desired: DesiredPowerState::Running,
             desired_connection: NetworkConnection::Connected,
             restart: None,

@@ -66,7 +66,7 @@ pub struct MachineAllocation {
     pub ip: Ipv4Addr,
     /// The MAC address of the machine's network interface.
     pub mac: String,
-    /// The UUID of the machine's libvirt domain.
+    /// The UUID of the machine's libvirt domain, unless `spec.source.memory` names another one.
     pub domain_uuid: Uuid,
 }
 

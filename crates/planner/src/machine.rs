@@ -39,7 +39,7 @@ use crate::hibernation::Rest;
 const MAX_ATTEMPTS: i32 = 3;
 
 /// The message of a machine that runs the job for the disks of a snapshot.
-pub const RESUMING: &str = "the node is starting from the disks of the snapshot";
+pub const RESUMING: &str = "the node is starting from the snapshot";
 
 /// Returns true if this attempt of a machine from a snapshot keeps the node on its disks. Later ones join again.
 pub fn resumes(attempt: i32) -> bool {
@@ -285,6 +285,11 @@ pub fn decide(observed: &MachineObservation) -> Decision {
         _ if observed.power.fenced => wait(
             Reason::RecoveringEtcd,
             "the machine is powered off, because spec.controlPlane.recoverFrom of the DevCluster names another machine",
+            RequeueHint::Later,
+        ),
+        Some(_) if observed.power.awaits_memory => wait(
+            Reason::Restoring,
+            "the ClusterRestore is loading the memory of the machines",
             RequeueHint::Later,
         ),
         Some(domain) => power::decide(observed, domain),

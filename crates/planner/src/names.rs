@@ -60,6 +60,8 @@ pub const RESULT_ANNOTATION: &str = "seedbed.dev/result";
 pub const SUCCEEDED: &str = "Succeeded";
 /// Annotation of a machine with the generation of the cluster's spec at which a restore created it.
 pub const RESTORED_ANNOTATION: &str = "seedbed.dev/restored-at-generation";
+/// Annotation of a control plane with the UID of the restore that has powered it off, a slash, and the last revision of its etcd.
+pub const LAST_REVISION_ANNOTATION: &str = "seedbed.dev/last-etcd-revision";
 /// Annotation of a pool's member that identifies the template or the snapshot from which it was created.
 pub const REVISION_ANNOTATION: &str = "seedbed.dev/pool-revision";
 /// Annotation of a member with its number among all members that the pool has created.

@@ -44,7 +44,12 @@ impl SimulatedMachines {
         match method {
             "maintenance/status" => {
                 let leader = running.first().filter(|_| has_quorum).copied().unwrap_or_default();
-                Some((200, json!({"leader": leader.to_string()})))
+                let own = state.running_clusters().find(|cluster| cluster.member == member)?;
+                let revision = own.api.with(|store| store.revision());
+                Some((
+                    200,
+                    json!({"leader": leader.to_string(), "header": {"revision": revision.to_string()}}),
+                ))
             }
             _ if !has_quorum => error("etcdserver: request timed out"),
             "cluster/member/list" => {

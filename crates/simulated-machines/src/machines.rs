@@ -344,6 +344,7 @@ impl GuestRuntime for SimulatedMachines {
             disk.os.set_address(address.map(Into::into));
             // Simulated components do not crash.
             disk.os.set_output(seedbed_guest_jobs::diagnosis::NAME, "");
+            disk.os.set_output(resume::MISSING_PROGRAMS_NAME, "");
             guest_info::publish(disk, now);
             let disk = name.clone();
             let running = RunningMachine {

@@ -51,6 +51,14 @@ struct StatusResponse {
     leader: String,
     #[serde(default)]
     raft_applied_index: String,
+    #[serde(default)]
+    header: Header,
+}
+
+#[derive(Default, Deserialize)]
+struct Header {
+    #[serde(default)]
+    revision: String,
 }
 
 impl EtcdClient {
@@ -111,6 +119,19 @@ impl EtcdClient {
             }
         }
         statuses
+    }
+
+    /// Returns the revision of a member that has a leader.
+    pub async fn revision(&self) -> Option<i64> {
+        let statuses = self.statuses().await;
+        let (address, _) = statuses.iter().find(|(_, status)| status.leader.is_some())?;
+        self.revision_of(address).await
+    }
+
+    /// Returns the revision of the member with this address, which needs no quorum.
+    pub async fn revision_of(&self, address: &str) -> Option<i64> {
+        let status: StatusResponse = self.request(address, "maintenance/status", &json!({})).await.ok()?;
+        status.header.revision.parse().ok()
     }
 
     /// Returns the leader's ID as the member with this address knows it; none if the member does not respond or has no leader.

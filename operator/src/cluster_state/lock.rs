@@ -53,6 +53,9 @@ pub struct Progress {
     pub cluster_uid: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage: Option<RestoreStage>,
+    /// The last revision of the etcd that a restore replaces, if its snapshot has memory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd_revision: Option<i64>,
 }
 
 impl Progress {
@@ -62,6 +65,7 @@ impl Progress {
             uid: metadata::uid(operation),
             cluster_uid: metadata::uid(cluster),
             stage,
+            etcd_revision: None,
         }
     }
 }

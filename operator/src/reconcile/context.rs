@@ -103,6 +103,8 @@ pub struct ControllerContext {
     pub volume_reports: TtlCache<Arc<VolumeReport>>,
     /// Locked by the cluster's UID while its volumes are changed or copied.
     pub volume_locks: KeyedMutex<()>,
+    /// Locked by the cluster's UID while a snapshot has paused its guests to save their memory.
+    pub paused_guests: KeyedMutex<()>,
     /// When each cluster without a host was first seen, and the host that was chosen for it, which the cache may not show yet.
     pub placements: Mutex<TtlCache<(Duration, Option<String>)>>,
     /// The clusters that have just got their memory back, which the cache may not show yet.
@@ -138,6 +140,7 @@ impl ControllerContext {
             issuer_checks: TtlCache::default(),
             volume_reports: TtlCache::default(),
             volume_locks: KeyedMutex::default(),
+            paused_guests: KeyedMutex::default(),
             placements: Mutex::default(),
             waking: Mutex::default(),
             cluster_state,

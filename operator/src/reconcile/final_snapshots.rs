@@ -39,6 +39,7 @@ pub async fn create(
     let Some(first) = uids.first() else { return Ok(()) };
     let name = names::final_snapshot(&cluster.name_any(), first);
     let spec = ClusterSnapshotSpec {
+        keep_memory: false,
         cluster_ref: Some(LocalReference { name: cluster.name_any() }),
         import_host_ref: None,
         expire_after: Some(cluster.spec.final_snapshot_lifetime()),

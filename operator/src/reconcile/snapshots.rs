@@ -8,13 +8,15 @@ use kube::{Api, Resource, ResourceExt};
 use seedbed_crds::conditions::Reason;
 use seedbed_crds::{
     ClusterRestore, ClusterSnapshot, ClusterSnapshotSpec, DesiredPowerState, DevCluster, DevMachine,
-    DevMachineSpec, LocalReference, MachineSource, Mount, NetworkConnection, NodePool, VolumeStatus,
+    DevMachineSpec, LocalReference, MachineSource, Mount, NetworkConnection, NodePool, SourceMemory,
+    VolumeStatus,
 };
-use seedbed_hypervisor::{Hypervisor, HypervisorError};
+use seedbed_hypervisor::{Hypervisor, HypervisorError, memory_volume};
 use seedbed_pki::ClusterPki;
 use seedbed_planner::decision::{RequeueHint, Wait};
 use seedbed_planner::names;
 use seedbed_planner::snapshot::clone::CloneOptions;
+use seedbed_planner::snapshot::memory::OTHER_CLUSTER;
 use seedbed_planner::snapshot::restore::OwnSnapshot;
 use seedbed_planner::snapshot::{Contents, Member};
 use seedbed_planner::volumes::Capacity;
@@ -24,7 +26,7 @@ use crate::cluster_state::snapshot_secret;
 use crate::error::ReconcileError;
 use crate::hosts::volumes::ClusterVolumes;
 use crate::kube_ext::metadata;
-use crate::reconcile::{ControllerContext, file_contents, volume_capacity};
+use crate::reconcile::{ControllerContext, file_contents, saved_memory, volume_capacity};
 use crate::resources::cluster::{host_ref, missing_host};
 use crate::resources::volumes::VolumeReport;
 use crate::resources::{machine, snapshot};
@@ -157,6 +159,21 @@ pub async fn volume_sizes(
     Ok(sizes)
 }
 
+/// Returns the names that the volumes with the memory of the machines have, if the snapshot has them.
+pub fn memory_volumes(contents: &Contents, snapshot_uid: &str) -> Vec<String> {
+    contents
+        .machines
+        .iter()
+        .map(|member| memory_volume(&names::snapshot_volume(snapshot_uid, &member.uid, 0)))
+        .collect()
+}
+
+/// The restore that creates a machine.
+pub struct RestoredBy<'a> {
+    pub restore: &'a ClusterRestore,
+    pub memory: Option<SourceMemory>,
+}
+
 impl Source {
     /// Returns the space that each disk of the member takes, the root disk first.
     pub fn disk_bytes(&self, member: &Member) -> Vec<u64> {
@@ -248,9 +265,18 @@ impl Source {
         member: &Member,
         cluster: &DevCluster,
         pool: Option<&NodePool>,
-        restore: Option<&ClusterRestore>,
+        restored_by: Option<RestoredBy<'_>>,
         ctx: &ControllerContext,
     ) -> Result<(), ReconcileError> {
+        let restore = restored_by.as_ref().map(|by| by.restore);
+        if restore.is_none() && self.contents.memory.is_some() {
+            saved_memory::report(
+                cluster,
+                format!("the machines boot from their disks, because {OTHER_CLUSTER}"),
+                ctx,
+            )
+            .await;
+        }
         let mounts = mounts_of(cluster, pool);
         let member = &if member.spec.machine.mounts == mounts {
             member.clone()
@@ -263,7 +289,11 @@ impl Source {
             cluster_ref: LocalReference { name: cluster.name_any() },
             pool_ref: pool.map(|pool| LocalReference { name: pool.name_any() }),
             host_ref: host_ref(cluster),
-            source: Some(MachineSource { restore_uid: restore.and_then(ResourceExt::uid), ..source }),
+            source: Some(MachineSource {
+                restore_uid: restore.and_then(ResourceExt::uid),
+                memory: restored_by.and_then(|by| by.memory),
+                ..source
+            }),
             power_state: DesiredPowerState::default(),
             network: NetworkConnection::default(),
             role: member.spec.role,

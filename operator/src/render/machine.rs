@@ -9,7 +9,7 @@ use seedbed_guest_jobs::config::{self, ConfigError, InitInput, JoinInput, NodeIn
 use seedbed_guest_jobs::containerd::ContainerdError;
 use seedbed_guest_jobs::former_endpoints::FormerEndpoints;
 use seedbed_guest_jobs::job::{self, JobFiles, Machine};
-use seedbed_guest_jobs::resume::{Location, Resume, Role};
+use seedbed_guest_jobs::resume::{Location, Restart, Resume, Role};
 use seedbed_pki::ClusterPki;
 use seedbed_pki::token::BootstrapToken;
 use seedbed_planner::allocation::MachineAllocation;
@@ -110,6 +110,11 @@ impl MachineConfig<'_> {
                 MachineRole::Worker => Role::Worker,
                 MachineRole::ControlPlane if source.address_index == source.etcd_address_index => Role::First,
                 MachineRole::ControlPlane => Role::ControlPlane,
+            },
+            restart: match source.memory.as_ref().map(|memory| memory.etcd_revision) {
+                None => Restart::All,
+                Some(None) => Restart::ControlPlane,
+                Some(Some(revision)) => Restart::None { revision },
             },
             machine: self.allocation.uid.clone(),
             operation: source.restore_uid.clone().unwrap_or_else(|| text(&metadata.uid)),

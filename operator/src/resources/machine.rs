@@ -8,6 +8,7 @@ use kube::api::ObjectMeta;
 use seedbed_crds::conditions::{Reason, condition};
 use seedbed_crds::{
     BootstrapPhase, BootstrapStatus, DevCluster, DevMachine, MachineRole, MachineSize, PowerState,
+    SourceMemory,
 };
 use seedbed_crds::{DevMachineSpec, NodePool};
 use seedbed_planner::allocation::{Allocations, MachineAllocation};
@@ -15,6 +16,7 @@ use seedbed_planner::format::{self, NewerFormat};
 use seedbed_planner::machine::{is_last_attempt, resumes};
 use seedbed_planner::machine_template::{annotation, has_settings};
 use seedbed_planner::names;
+use uuid::Uuid;
 
 use crate::kube_ext::metadata;
 use crate::resources::conditions::HasConditions;
@@ -135,6 +137,16 @@ pub fn provider_id(machine: &DevMachine, allocation: &MachineAllocation) -> Stri
         Some(source) => source.provider_id.clone(),
         None => names::provider_id(&machine.spec.host_ref.name, &allocation.domain_uuid),
     }
+}
+
+pub fn source_memory(machine: &DevMachine) -> Option<&SourceMemory> {
+    machine.spec.source.as_ref()?.memory.as_ref()
+}
+
+/// Returns the UUID of the machine's domain. A machine that gets the memory of another one has that machine's UUID.
+pub fn domain_uuid(machine: &DevMachine) -> Uuid {
+    let inherited = source_memory(machine).and_then(|memory| memory.domain_uuid.parse().ok());
+    inherited.unwrap_or_else(|| names::domain_uuid(&metadata::uid(machine)))
 }
 
 /// Returns the names of the volumes with the machine's data, the root disk first.

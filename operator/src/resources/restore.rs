@@ -47,3 +47,9 @@ pub fn has_created(restore: &ClusterRestore, machine: &DevMachine) -> bool {
         .as_ref()
         .is_some_and(|source| source.restore_uid.is_some() && source.restore_uid == restore.metadata.uid)
 }
+
+/// Returns the revision of etcd that a control plane has recorded when this restore powered it off.
+pub fn last_revision(restore: &ClusterRestore, machine: &DevMachine) -> Option<i64> {
+    let (uid, revision) = machine.annotations().get(names::LAST_REVISION_ANNOTATION)?.split_once('/')?;
+    revision.parse().ok().filter(|_| restore.metadata.uid.as_deref() == Some(uid))
+}

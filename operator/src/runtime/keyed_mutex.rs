@@ -26,6 +26,10 @@ impl<T: Default> KeyedMutex<T> {
         value.lock_owned().await
     }
 
+    pub fn is_locked(&self, key: &str) -> bool {
+        self.0.lock().get(key).is_some_and(|value| value.try_lock().is_err())
+    }
+
     /// Removes the value of a deleted object.
     pub fn remove(&self, key: &str) {
         self.0.lock().remove(key);

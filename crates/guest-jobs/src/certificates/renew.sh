@@ -38,3 +38,19 @@ renew_certificates() {
   # The kubelet signs this one itself, but only if it is missing.
   if [ -s "$serving.crt" ] && expires "$margin" <"$serving.crt"; then rm -f -- "$serving".{crt,key}; fi
 }
+
+# renew_on_running_node: renews those that have expired, and restarts what uses them.
+renew_on_running_node() {
+  control_plane_expires 0 || kubelet_expires 0 || return 0
+  renew_certificates
+  if $has_new_control_plane; then kill_control_plane; fi
+  # A new kubelet also forgets the back-off of containers that were in a crash loop.
+  systemctl restart kubelet.service
+}
+
+kill_control_plane() {
+  local name task
+  for name in $components; do
+    for task in $(running_containers "$name"); do ctr --namespace k8s.io tasks kill --signal SIGKILL "$task" || true; done
+  done
+}

@@ -15,6 +15,12 @@ pub const FIRST_LINE: &str = "job='resume'\n";
 /// The functions that replace addresses. They need `$root`, which is empty except in tests, `$pki` and `$work`.
 pub const READDRESS: &str = include_str!("readdress.sh");
 
+/// Prints the programs that [`Restart::None`] needs on a control plane, and that the guest lacks. Earlier guest images have no curl.
+pub const MISSING_PROGRAMS: &str =
+    r#"for name in curl pkill ss; do command -v "$name" >/dev/null || echo "$name"; done"#;
+/// The name under which that script runs.
+pub const MISSING_PROGRAMS_NAME: &str = "seedbed-missing-programs";
+
 /// The phase in which the job waits until the operator has changed API objects.
 pub const READDRESS_PHASE: &str = "readdress";
 
@@ -37,6 +43,18 @@ pub enum Role {
     Worker,
 }
 
+/// Which containers the job restarts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Restart {
+    All,
+    /// The machines have their memory, and etcd is rebuilt.
+    ControlPlane,
+    /// The machines have their memory, and etcd has to reach this revision.
+    None {
+        revision: i64,
+    },
+}
+
 /// Where a cluster is found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Location {
@@ -49,6 +67,7 @@ pub struct Location {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resume {
     pub role: Role,
+    pub restart: Restart,
     /// The UID of the machine.
     pub machine: String,
     /// The UID of the restore or of the clone, which all its machines share.
@@ -72,7 +91,9 @@ pub struct Resume {
 impl Resume {
     /// Returns true if the job has the phase [`READDRESS_PHASE`].
     pub fn awaits_operator(&self) -> bool {
-        self.role == Role::First && (self.old != self.new || self.server_name.is_some())
+        self.restart == Restart::All
+            && self.role == Role::First
+            && (self.old != self.new || self.server_name.is_some())
     }
 
     /// Returns the names that the certificate of the API server needs besides the cluster's own addresses.
@@ -89,8 +110,15 @@ pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
         Role::ControlPlane => "control-plane",
         Role::Worker => "worker",
     };
+    let (restart, revision) = match input.restart {
+        Restart::All => ("all", 0),
+        Restart::ControlPlane => ("control-plane", 0),
+        Restart::None { revision } => ("none", revision),
+    };
     let variables = shell::variables(&[
         ("role", role),
+        ("restart", restart),
+        ("revision", &revision.to_string()),
         ("machine", &input.machine),
         ("operation", &input.operation),
         ("node", &input.node),
@@ -119,6 +147,7 @@ pub fn render(input: &Resume, renewal: &Renewal<'_>) -> JobFiles {
         &certificates.script,
         &mounts::render_update(&input.mounts),
         include_str!("etcd.sh"),
+        include_str!("watches.sh"),
         include_str!("resume.sh"),
     ];
     JobFiles { script: parts.concat(), files: [certificates.files, former_files].concat() }

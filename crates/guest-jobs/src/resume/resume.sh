@@ -49,7 +49,11 @@ stop_node() {
   systemctl --no-block stop keepalived.service
   stop_kubelet
   systemctl start containerd.service
-  for task in $(ctr --namespace k8s.io tasks ls --quiet); do ctr --namespace k8s.io tasks kill --all --signal SIGKILL "$task" || true; done
+  if [ "$restart" = all ]; then
+    for task in $(ctr --namespace k8s.io tasks ls --quiet); do ctr --namespace k8s.io tasks kill --all --signal SIGKILL "$task" || true; done
+  else
+    kill_control_plane
+  fi
   wait_for 'the control plane did not stop' control_plane_is_stopped
 }
 
@@ -71,12 +75,25 @@ has_new_configuration() {
 has_changed() { [ -e "$notices/$1" ]; }
 
 mkdir -p "$work"
+# A machine with its memory is a node already. These steps also fit one that had to boot, for which the snapshot was a power cut.
+if [ "$restart" = none ] || [ "$restart $role" = 'control-plane worker' ]; then
+  renew_on_running_node
+  if [ "$role" != worker ]; then
+    phase revision
+    wait_for 'etcd did not reach the revision from before the restore' raise_revision
+    phase watches
+    wait_for 'the watches from before the restore did not end' expire_watches
+    wait_for 'the API server did not become ready' api_server_is_ready
+  fi
+  phase 'done'
+  exit 0
+fi
 unmount() { for folder in "$work"/etcd-image*; do ctr --namespace k8s.io images unmount --rm "$folder" >/dev/null 2>&1 || true; done; }
 trap unmount EXIT
 moves=false
 [ "$old_cidr $old_endpoint" = "$node_cidr $endpoint" ] || moves=true
 # A member of a pool needs a certificate with its own name, even at the addresses of its source.
-[ -z "$server_name" ] || moves=true
+[ -z "$server_name" ] || [ "$restart" != all ] || moves=true
 
 phase stop
 # Objects name the source's nodes until their controllers have noticed.

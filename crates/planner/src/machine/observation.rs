@@ -40,6 +40,8 @@ pub struct PowerObservation {
     pub fenced: bool,
     /// Whether the machine must not run, because a restore is about to replace it.
     pub replaced: bool,
+    /// Whether the machine must not run yet, because its restore loads the memory of all machines first.
+    pub awaits_memory: bool,
     /// The power state in the machine's spec.
     pub desired: DesiredPowerState,
     /// The network connection in the machine's spec.

@@ -17,6 +17,7 @@ fn new_machine(role: MachineRole) -> MachineObservation {
         power: PowerObservation {
             rest: None,
             replaced: false,
+            awaits_memory: false,
             desired: DesiredPowerState::Running,
             desired_connection: NetworkConnection::Connected,
             restart: None,

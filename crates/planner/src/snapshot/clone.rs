@@ -12,6 +12,7 @@ use seedbed_crds::{
 };
 
 use super::Contents;
+use super::memory::OTHER_CLUSTER;
 
 /// What a clone gets of the mounts of its source.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -178,6 +179,9 @@ impl CloneOptions {
         }));
         if spec.deletion_policy != DeletionPolicy::Delete {
             notes.push(format!("the clone has deletionPolicy Delete, unlike {source}"));
+        }
+        if contents.memory.is_some() {
+            notes.push(format!("the clone boots from the disks, because {OTHER_CLUSTER}"));
         }
         if spec.has_hibernation_schedule() {
             notes.push(format!("the clone hibernates at the same times as {source}"));

@@ -9,6 +9,7 @@ use seedbed_crds::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::memory::SavedMemory;
 use crate::machine_template::{FileContents, Template};
 use crate::volumes::{Handle, Stored};
 use crate::{format, former_endpoints, ipam, names};
@@ -44,6 +45,9 @@ pub struct Contents {
     /// The volumes and volume snapshots of the add-on `seedbed-csi`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub storage: BTreeMap<Handle, Stored>,
+    /// Set if the memory of all machines was saved. An earlier operator ignores it, and boots them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory: Option<SavedMemory>,
 }
 
 /// A disk from which no machine can start. A user can export it.
@@ -147,6 +151,7 @@ impl Contents {
             snapshot_uid: snapshot_uid.to_owned(),
             machine_uid: member.uid.clone(),
             restore_uid: None,
+            memory: None,
             node_name: member.node_name.clone(),
             provider_id: member.provider_id.clone(),
             address_index: member.address_index,

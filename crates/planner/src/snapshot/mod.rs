@@ -5,6 +5,7 @@
 
 pub mod clone;
 mod contents;
+pub mod memory;
 pub mod restore;
 pub mod space;
 pub mod take;

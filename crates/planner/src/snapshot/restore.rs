@@ -50,6 +50,17 @@ pub enum NewMachine {
     Started,
 }
 
+/// How far the new machines have got with their memory. They run only from the next stage on, in which no memory is loaded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Memory {
+    /// A machine has no domain yet; with its name and message.
+    AwaitsMachine(String),
+    /// The machine with this name has memory to load.
+    Pending(String),
+    /// No machine has any left to load.
+    Loaded,
+}
+
 #[derive(Debug, Clone)]
 #[allow(clippy::struct_excessive_bools, reason = "each field is an independent observation")]
 pub struct RestoreObservation {
@@ -76,6 +87,7 @@ pub struct RestoreObservation {
     /// The address indices of the snapshot's machines that are not created yet.
     pub missing: Vec<u32>,
     pub new: Vec<NewMachine>,
+    pub memory: Observed<Memory>,
     /// Another restore of the cluster, which waits only for this one.
     pub queued: Option<String>,
 }
@@ -89,6 +101,7 @@ crate::effect::effects! {
         DeleteMachines => "deleting the machines",
         ReplaceKeys => "replacing the cluster's keys with those of the snapshot",
         CreateMachines(Vec<u32>) => "creating the machines of the snapshot",
+        LoadMemory(String) => "loading the memory of a machine",
         RecordResult(String) => "recording the result",
         ReleaseLock => "unlocking the cluster",
         RemoveFinalizer => "removing the finalizer",
@@ -182,7 +195,12 @@ fn replace(observed: &RestoreObservation) -> Decision {
     match (observed.old.first(), observed.missing.as_slice()) {
         (Some(machine), _) => progress(format!("deleting {}", machine.name)),
         (None, _) if observed.has_other_keys => Decision::Run(Effect::ReplaceKeys),
-        (None, []) => Decision::Run(Effect::RecordStage(Stage::Starting)),
+        (None, []) => match &observed.memory {
+            Observed::Unknown(why) => unknown(Reason::HostUnreachable, why),
+            Observed::Known(Memory::AwaitsMachine(message)) => progress(message),
+            Observed::Known(Memory::Pending(machine)) => Decision::Run(Effect::LoadMemory(machine.clone())),
+            Observed::Known(Memory::Loaded) => Decision::Run(Effect::RecordStage(Stage::Starting)),
+        },
         (None, missing) => Decision::Run(Effect::CreateMachines(missing.to_vec())),
     }
 }

@@ -59,6 +59,7 @@ fn restoring(stage: Stage) -> RestoreObservation {
         has_other_keys: false,
         missing: vec![11],
         new: Vec::new(),
+        memory: Observed::Known(restore::Memory::Loaded),
         queued: None,
     }
 }

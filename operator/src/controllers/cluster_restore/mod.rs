@@ -1,6 +1,7 @@
 //! `ClusterRestore`: replaces the machines of a cluster by those of a snapshot.
 
 mod execute;
+mod memory;
 mod observe;
 mod preflight;
 mod scope;

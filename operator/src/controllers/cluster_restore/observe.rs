@@ -8,6 +8,7 @@ use seedbed_planner::decision::Wait;
 use seedbed_planner::snapshot::restore::{Lock, NewMachine, OldMachine, OwnSnapshot, RestoreObservation};
 use seedbed_planner::{Observed, hibernation};
 
+use super::memory;
 use super::preflight::Preflight;
 use super::scope::Scope;
 use crate::cache::live;
@@ -39,6 +40,7 @@ pub async fn observe(
         LockState::HeldBy(other) => Lock::HeldBy(other),
         LockState::Ours(journal, version) => {
             scope.lock_version = version;
+            scope.last_etcd_revision = journal.etcd_revision;
             started_on = Some(journal.cluster_uid);
             Lock::Ours(journal.stage.unwrap_or(RestoreStage::Stopping))
         }
@@ -62,10 +64,11 @@ pub async fn observe(
         has_other_keys: false,
         missing: Vec::new(),
         new: Vec::new(),
+        memory: Observed::NOT_READ,
         queued: None,
     };
     match cluster.filter(|_| observed.result.is_none() && !observed.cluster_gone) {
-        Some(cluster) => observe_cluster(restore, cluster, &mut observed, &mut scope, ctx).await?,
+        Some(cluster) => Box::pin(observe_cluster(restore, cluster, &mut observed, &mut scope, ctx)).await?,
         None => {
             observed.obstacle = Some(Wait::stalled(
                 Reason::ClusterNotFound,
@@ -106,6 +109,10 @@ async fn observe_cluster(
         });
     }
     scope.old = old;
+    if observed.lock == Lock::Ours(RestoreStage::Replacing) {
+        observed.memory = memory::observe(&cluster, &new, &observed.new, ctx).await.into();
+    }
+    scope.new = new;
     scope.pools = ctx.caches.pools_of_cluster(&cluster);
     scope.pools.retain(|pool| pool.metadata.deletion_timestamp.is_none());
     scope.cluster = Some(cluster.clone());
@@ -120,7 +127,7 @@ async fn observe_cluster(
             observed.has_other_keys = may_replace && keys.as_deref() != Some(&source.keys);
             let keys_fit = may_replace || keys.is_some_and(|keys| keys.ca == source.keys.ca);
             observed.obstacle = obstacle(&source, &cluster, keys_fit, scope);
-            observed.missing = source.missing(&new).map(|member| member.address_index).collect();
+            observed.missing = source.missing(&scope.new).map(|member| member.address_index).collect();
             // Once the old machines are being deleted, there is only the way ahead.
             if observed.obstacle.is_none() && is_before_replacement(observed) {
                 preflight(restore, &source, &cluster, observed, scope, ctx).await;
@@ -150,13 +157,11 @@ async fn preflight(
         return;
     };
     let keeps_present = !restore.spec.skip_undo_snapshot;
-    let members = source.contents.machines.iter();
-    let pools = members.map(|member| scope.pool_for(member.pool()?, &source.contents));
     let preflight = Preflight {
         cluster,
         host: &host,
         source,
-        mounts: pools.flat_map(|pool| snapshots::mounts_of(cluster, pool)).cloned().collect(),
+        mounts: scope.mounts(cluster, &source.contents),
         old: &scope.old,
         wants_undo: keeps_present && observed.undo == OwnSnapshot::Missing,
         ctx,

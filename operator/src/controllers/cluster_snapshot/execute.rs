@@ -2,12 +2,13 @@
 
 use seedbed_crds::ClusterSnapshot;
 use seedbed_planner::names;
+use seedbed_planner::snapshot::Contents;
 use seedbed_planner::snapshot::take::Effect;
 use serde_json::json;
 
-use super::final_snapshot;
 use super::plan::Plan;
 use super::scope::Scope;
+use super::{final_snapshot, memory};
 use crate::cluster_state::lock::{self, Progress};
 use crate::cluster_state::snapshot_secret;
 use crate::error::ReconcileError;
@@ -38,10 +39,15 @@ pub async fn execute(
             let _lock = ctx.volume_locks.lock(&metadata::uid(cluster)).await;
             let volumes = ClusterVolumes::new(cluster, hypervisor.clone());
             let machines = ctx.caches.machines_of_cluster(cluster);
+            if snapshot.spec.keep_memory && memory::copy(snapshot, plan()?, &machines, ctx).await? {
+                return Ok(());
+            }
             volumes.copy_with(copies.clone(), &machines, &metadata::uid(snapshot)).await?;
         }
         Effect::StoreContents => {
-            snapshot_secret::create(client, snapshot, &plan()?.contents, &plan()?.keys).await?;
+            let memory = memory::describe(snapshot, plan()?, ctx).await?;
+            let contents = Contents { memory, ..plan()?.contents.clone() };
+            snapshot_secret::create(client, snapshot, &contents, &plan()?.keys).await?;
             if snapshot::is_final(snapshot) {
                 final_snapshot::announce(snapshot, &plan()?.cluster, ctx).await;
             }

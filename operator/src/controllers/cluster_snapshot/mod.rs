@@ -3,6 +3,7 @@
 mod execute;
 mod expiry;
 mod final_snapshot;
+mod memory;
 mod observe;
 mod plan;
 mod scope;

@@ -20,7 +20,7 @@ use crate::cluster_state::snapshot_secret;
 use crate::error::ReconcileError;
 use crate::hosts::volumes::ClusterVolumes;
 use crate::kube_ext::metadata;
-use crate::reconcile::snapshots::{name_before, volume_sizes};
+use crate::reconcile::snapshots::{memory_volumes, name_before, volume_sizes};
 use crate::reconcile::{ControllerContext, finalizer};
 use crate::resources::cluster::is_initialized;
 use crate::resources::{machine, restore, snapshot};
@@ -73,6 +73,13 @@ async fn pending(
         };
         cluster
     };
+    if snapshot.spec.keep_memory
+        && let Some(host) = ctx.caches.host_of(&cluster)
+        && let Err(why) = host.spec.machine_type().check_keep_memory()
+    {
+        let message = format!("spec.keepMemory: {why}: delete the snapshot, and create it without the field");
+        return Ok(State::Blocked(Wait::stalled(Reason::InvalidSpec, message)));
+    }
     Ok(match plan::load(snapshot, cluster, ctx).await? {
         Ok(plan) => State::Pending(disks(scope.plan.insert(plan), &metadata::uid(snapshot)).await.into()),
         Err(why) => State::Blocked(why),
@@ -102,12 +109,24 @@ async fn stored(
     let Some(host) = ctx.caches.host(&contents.host) else {
         return State::Stored(Observed::unknown(format!("HypervisorHost {} does not exist", contents.host)));
     };
-    let sizes =
-        volume_sizes(&contents.volumes(&metadata::uid(snapshot)), ctx.hosts.hypervisor(&host).as_ref()).await;
-    scope.size_bytes = sizes.as_ref().ok().map(|sizes| sizes.values().flatten().sum());
-    let missing = sizes
-        .map(|sizes| sizes.into_iter().filter_map(|(name, size)| size.is_none().then_some(name)).collect());
-    State::Stored(missing.into())
+    let uid = metadata::uid(snapshot);
+    let hypervisor = ctx.hosts.hypervisor(&host);
+    let measure = async {
+        let disks = volume_sizes(&contents.volumes(&uid), hypervisor.as_ref()).await?;
+        // A snapshot that has lost its memory can still be restored.
+        if contents.memory.is_some() {
+            scope.memory_bytes = volume_sizes(&memory_volumes(contents, &uid), hypervisor.as_ref())
+                .await?
+                .values()
+                .flatten()
+                .sum();
+        }
+        scope.size_bytes = Some(disks.values().flatten().sum::<u64>() + scope.memory_bytes);
+        Ok::<_, HypervisorError>(
+            disks.into_iter().filter_map(|(name, size)| size.is_none().then_some(name)).collect(),
+        )
+    };
+    State::Stored(measure.await.into())
 }
 
 /// Also gives the plan the volumes that were copied with the disks. The cluster can have others by now.

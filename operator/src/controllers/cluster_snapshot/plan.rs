@@ -138,6 +138,7 @@ pub async fn load(
         former_endpoints: allocations.former_endpoints,
         machines: members,
         storage: BTreeMap::new(),
+        memory: None,
         rescued: damaged
             .iter()
             .flat_map(|(found, disks)| disks.iter().map(|disk| rescued(found, disk)))

@@ -11,4 +11,6 @@ pub struct Scope {
     pub plan: Option<Plan>,
     pub stored: Option<Contents>,
     pub size_bytes: Option<u64>,
+    /// How much of that size is memory.
+    pub memory_bytes: u64,
 }

@@ -49,9 +49,17 @@ pub fn build(
         version: stored.map(|contents| contents.version.clone()).or(old.version),
         node_cidr: contents.map(|contents| contents.node_cidr.to_string()).or(old.node_cidr),
         machines: stored.and_then(|contents| i32::try_from(contents.machines.len()).ok()).or(old.machines),
-        size: scope.size_bytes.map(|bytes| display(bytes.next_multiple_of(1 << 20))).or(old.size),
+        size: scope.size_bytes.map(rounded).or(old.size),
+        memory_size: match scope.size_bytes {
+            Some(_) => (scope.memory_bytes > 0).then(|| rounded(scope.memory_bytes)),
+            None => old.memory_size,
+        },
         taken_at: snapshot::taken_at(snapshot).map(Time),
         expires_at: expiry.expires_at.map(Time),
         expiry_warned_at: expiry.warned_at.map(Time),
     }
+}
+
+fn rounded(bytes: u64) -> String {
+    display(bytes.next_multiple_of(1 << 20))
 }

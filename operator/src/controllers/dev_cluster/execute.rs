@@ -121,6 +121,7 @@ pub async fn execute(
             ctx.child_clients.evict(cluster);
             ctx.cluster_state.evict(&metadata::uid(cluster));
             ctx.volume_locks.remove(&metadata::uid(cluster));
+            ctx.paused_guests.remove(&metadata::uid(cluster));
             ctx.writes.remove_finalizer(&ctx.client, cluster).await
         }
     }

@@ -6,9 +6,10 @@ use k8s_openapi::api::core::v1::Node;
 use seedbed_crds::conditions::condition;
 use seedbed_crds::{DevMachine, MachineRole};
 use seedbed_guest_agent::GuestCommand;
-use seedbed_planner::Observed;
 use seedbed_planner::etcd::{Membership, membership};
 use seedbed_planner::machine::Outage;
+use seedbed_planner::{Observed, names};
+use serde_json::json;
 
 use super::join;
 use super::scope::MachineScope;
@@ -110,6 +111,25 @@ pub async fn prepare_join(scope: &MachineScope, ctx: &ControllerContext) -> Resu
         child.delete_node(scope.node_name(), &metadata::uid(&node)).await?;
     }
     remove(scope, None, ctx).await
+}
+
+/// Records the last revision of a control plane that a restore with memory is about to power off. Returns false for any other machine.
+pub async fn record_revision(scope: &MachineScope, ctx: &ControllerContext) -> Result<bool, ReconcileError> {
+    let Some(restore) = ctx.caches.active_restore(&scope.cluster) else { return Ok(false) };
+    let snapshot = ctx.caches.snapshot(&scope.owner.namespace, &restore.spec.snapshot_ref.name);
+    // A machine that an unfinished restore has created can be behind what clients have seen.
+    let knows_revision =
+        scope.machine.spec.role == MachineRole::ControlPlane && machine::is_bootstrapped(&scope.machine);
+    if !knows_revision || snapshot.is_none_or(|snapshot| !snapshot.spec.keep_memory) {
+        return Ok(false);
+    }
+    let revision = match (client(scope, ctx).await, address(scope, None)) {
+        (Ok(etcd), Some(address)) => etcd.revision_of(&address).await,
+        _ => None,
+    };
+    let value = revision.map(|revision| format!("{}/{revision}", metadata::uid(&restore)));
+    ctx.writes.annotate(&ctx.client, &scope.machine, json!({names::LAST_REVISION_ANNOTATION: value})).await?;
+    Ok(true)
 }
 
 /// Removes the machine from the members. It is no error if it is not a member.

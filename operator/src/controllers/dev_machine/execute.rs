@@ -44,8 +44,8 @@ pub struct Outcome {
     /// Whether the guest was asked to shut down.
     pub shutdown_started: bool,
     pub drain_started: bool,
-    /// Whether the request to restart the machine was removed. The machine has to be read again afterwards.
-    pub restart_completed: bool,
+    /// Whether an annotation was written. The machine has to be read again afterwards.
+    pub annotations_changed: bool,
     /// Whether the finalizer was removed. The machine has no status afterwards.
     pub finalizer_removed: bool,
     /// What blocks a drain, since when, and how to end it.
@@ -100,7 +100,7 @@ pub async fn execute(
             ctx.writes
                 .annotate(&ctx.client, &scope.machine, json!({names::RESTART_ANNOTATION: null}))
                 .await?;
-            outcome.restart_completed = true;
+            outcome.annotations_changed = true;
         }
         Effect::Connect | Effect::Disconnect => {
             host.set_link(&domain, owner, &nic(scope)?, effect == Effect::Connect).await?;
@@ -201,6 +201,7 @@ pub async fn execute(
         Effect::PowerOff => host.destroy_domain(&domain, owner).await?,
         Effect::FlushAndPowerOff => {
             flush(scope).await;
+            outcome.annotations_changed = etcd::record_revision(scope, ctx).await?;
             host.destroy_domain(&domain, owner).await?;
         }
         Effect::CreateFinalSnapshot => final_snapshot::create(scope, ctx).await?,

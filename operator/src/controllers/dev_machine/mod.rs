@@ -103,7 +103,7 @@ async fn reconcile(cached: &DevMachine, ctx: &ControllerContext) -> Result<Actio
         }
         Err(error) => return Err(error),
     };
-    if is_initial_sync_pending(&scope) {
+    if is_initial_sync_pending(&scope) || ctx.paused_guests.is_locked(&scope.owner.cluster_uid) {
         return Ok(Action::requeue(POLL_INTERVAL));
     }
     let (decision, details) = if is_deleting {
@@ -121,7 +121,7 @@ async fn reconcile(cached: &DevMachine, ctx: &ControllerContext) -> Result<Actio
     if outcome.finalizer_removed {
         return Ok(Action::await_change());
     }
-    if outcome.restart_completed {
+    if outcome.annotations_changed {
         return Ok(Action::requeue(Duration::ZERO));
     }
     let mut status = status::build(&scope, &details, &decision, outcome, now);

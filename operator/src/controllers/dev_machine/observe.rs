@@ -196,6 +196,7 @@ pub async fn observe(
             rest: scope.rest(),
             fenced: scope.is_fenced(),
             replaced: scope.restore.is_some(),
+            awaits_memory: scope.awaits_memory,
             desired: scope.machine.spec.power_state,
             desired_connection: scope.machine.spec.network,
             restart: requested_restart(&scope.machine),

@@ -25,7 +25,7 @@ use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::render::ClusterConfig;
 use crate::resources::cluster::{as_applied, hibernation_stage, is_initialized};
-use crate::resources::machine::check_format;
+use crate::resources::machine::{check_format, source_memory};
 use crate::resources::{restore, snapshot, timing_profile};
 
 /// A machine with the objects that it references.
@@ -50,6 +50,8 @@ pub struct MachineScope {
     pub guest: Guest,
     /// The stage of the restore that replaces the machine.
     pub restore: Option<RestoreStage>,
+    /// Whether the restore that has created the machine can still load its memory. No machine of that restore has run then.
+    pub awaits_memory: bool,
     /// When the final snapshot was taken for which it has waited as the worker of a deleted pool.
     pub saved_at: Option<Timestamp>,
     /// The owner that the domain's metadata has to name.
@@ -243,9 +245,14 @@ pub async fn load(
     let child = unless_permanent(child, &mut child_error)?;
     let (_, owner, guest) = guest_of(&machine, &cluster, hypervisor.clone(), &ctx.clock);
     let release = ctx.caches.release_of_machine(&cluster, &machine.spec);
-    let restore = ctx.caches.active_restore(&cluster).filter(|found| !restore::has_created(found, &machine));
+    let active = ctx.caches.active_restore(&cluster);
+    let stage = active.as_ref().and_then(restore::stage);
+    let is_restored = active.is_some_and(|found| restore::has_created(&found, &machine));
     Ok(Some(MachineScope {
-        restore: restore.as_ref().and_then(restore::stage),
+        restore: stage.filter(|_| !is_restored),
+        awaits_memory: is_restored
+            && stage == Some(RestoreStage::Replacing)
+            && source_memory(&machine).is_some(),
         saved_at: ctx
             .caches
             .final_snapshots(&cluster)

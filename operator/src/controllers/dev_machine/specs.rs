@@ -1,7 +1,9 @@
 //! Describes the volumes, the domain and the configuration of a machine for its host.
 
 use seedbed_crds::{ExtraDisk, Quantity};
-use seedbed_hypervisor::{Boot, DiskSpec, DomainSpec, NicSpec, Owner, Share, VolumeFormat, VolumeSpec};
+use seedbed_hypervisor::{
+    Boot, DiskSpec, DomainSpec, NicSpec, Owner, Share, VolumeFormat, VolumeSpec, memory_volume,
+};
 use seedbed_planner::names;
 
 use super::scope::MachineScope;
@@ -90,7 +92,7 @@ pub fn domain_spec(scope: &MachineScope, seed_uid: &str) -> Result<DomainSpec, R
         };
     Ok(DomainSpec {
         name: scope.domain_name(),
-        uuid: allocated(scope)?.domain_uuid,
+        uuid: machine::domain_uuid(&scope.machine),
         owner: Owner { seed_uid: Some(seed_uid.to_owned()), ..scope.owner.clone() },
         spec_hash: scope.machine.spec.template_hash.clone(),
         cpus: size.cpus,
@@ -106,7 +108,7 @@ pub fn domain_spec(scope: &MachineScope, seed_uid: &str) -> Result<DomainSpec, R
         .collect(),
         nics: vec![nic(scope)?],
         shares: mounts.iter().map(|mount| Share { path: mount.host_path.clone() }).collect(),
-        saved_memory: None,
+        saved_memory: scope.source_volume(0).filter(|_| scope.awaits_memory).map(|root| memory_volume(&root)),
     })
 }
 

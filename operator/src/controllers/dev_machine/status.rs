@@ -428,6 +428,7 @@ mod tests {
         let scope = MachineScope {
             saved_at: None,
             restore: None,
+            awaits_memory: false,
             config: ClusterConfig::new(&cluster, TimingProfile::Standard, &host.spec).unwrap(),
             machine,
             cluster,

@@ -80,7 +80,10 @@ pub(super) async fn prepare(
         console.print_step("warning", &text);
     }
     let cluster_ref = Some(LocalReference { name: cluster.to_owned() });
-    Ok(ClusterSnapshot::new(name, ClusterSnapshotSpec { cluster_ref, import_host_ref: None, expire_after }))
+    Ok(ClusterSnapshot::new(
+        name,
+        ClusterSnapshotSpec { cluster_ref, expire_after, ..ClusterSnapshotSpec::default() },
+    ))
 }
 
 pub(super) async fn until_complete(

@@ -145,7 +145,8 @@ pub(super) async fn import(
     console.activity("verifying", &what);
     let (mut data, found) = archive::verify(BufReader::with_capacity(BUFFER_BYTES, file))
         .map_err(|error| damaged(error.to_string()))?;
-    let contents = Contents { host: LOCAL_HOST.to_owned(), ..parse(&what, &data)? };
+    // An exported file has no memory.
+    let contents = Contents { host: LOCAL_HOST.to_owned(), memory: None, ..parse(&what, &data)? };
     if let Some((missing, ..)) = disks(&contents, "").into_iter().find(|(entry, ..)| !found.contains(entry)) {
         return Err(damaged(format!("{missing} is missing")));
     }

@@ -5,7 +5,7 @@ use std::fs;
 use seedbed_guest_jobs::certificates::Renewal;
 use seedbed_guest_jobs::former_endpoints::FormerEndpoints;
 use seedbed_guest_jobs::job::JobFiles;
-use seedbed_guest_jobs::resume::{self, Location, READDRESS_PHASE, Resume, Role, notice};
+use seedbed_guest_jobs::resume::{self, Location, READDRESS_PHASE, Restart, Resume, Role, notice};
 use seedbed_pki::IssuedCertificate;
 
 use super::etcd;
@@ -49,6 +49,18 @@ const ETCDCTL: &str = r#"case "$*" in
     ;;
 esac
 "#;
+/// Stands for the JSON interface of etcd. The file `revision` has its revision.
+const CURL: &str = r#"url=${*: -1}
+case $url in
+  */kv/put*)
+    count=${url##*-}
+    revision=$(($(<"$ROOT/revision") + ${count%]}))
+    echo "$revision" >"$ROOT/revision"
+    echo "{\"header\":{\"revision\":\"$revision\"}}"
+    ;;
+  */kv/compaction) echo "compact ${*: -2:1}" >>"$ROOT/steps" ;;
+esac
+"#;
 const CERTIFICATES: [&str; 3] = ["apiserver", "etcd/server", "etcd/peer"];
 
 /// A node of a cluster in 10.0.1.0/24.
@@ -57,6 +69,7 @@ pub struct Start {
     pub role: Role,
     /// Whether the snapshot was taken in 10.0.0.0/24.
     pub is_clone: bool,
+    pub restart: Restart,
 }
 
 impl Job for Start {
@@ -67,6 +80,7 @@ impl Job for Start {
             ingress_domain: "demo.test".into(),
         };
         let input = Resume {
+            restart: self.restart,
             role: self.role,
             machine: "machine".into(),
             operation: "operation".into(),
@@ -126,7 +140,7 @@ fn reboot(guest: &Guest) {
 
 #[test]
 fn first_node_of_a_clone_survives_a_power_cut_at_any_command() {
-    let job = Start { role: Role::First, is_clone: true };
+    let job = Start { role: Role::First, is_clone: true, restart: Restart::All };
     let undisturbed = Guest::upgraded();
     prepare(&undisturbed);
     let log = String::from_utf8(undisturbed.run(job, None).stdout).unwrap();
@@ -144,7 +158,7 @@ fn first_node_of_a_clone_survives_a_power_cut_at_any_command() {
 #[test]
 fn other_control_plane_node_joins_after_a_power_cut_at_any_command() {
     interrupt_everywhere(
-        Start { role: Role::ControlPlane, is_clone: false },
+        Start { role: Role::ControlPlane, is_clone: false, restart: Restart::All },
         prepare,
         reboot,
         |guest, what| {
@@ -154,4 +168,17 @@ fn other_control_plane_node_joins_after_a_power_cut_at_any_command() {
             assert!(guest.read(etcd::MANIFEST).contains(members), "{what}");
         },
     );
+}
+
+#[test]
+fn node_with_its_memory_compacts_past_the_last_revision_and_keeps_its_pods() {
+    let guest = Guest::upgraded();
+    prepare(&guest);
+    guest.put("revision", "100");
+    guest.program("fake/curl", CURL);
+    guest.program("fake/pkill", r#"echo "$2" >>"$ROOT/steps""#);
+    guest.program("fake/ss", r#"echo disconnect >>"$ROOT/steps""#);
+    guest.program("fake/ctr", r#"echo "ctr $*" >>"$ROOT/steps""#);
+    guest.succeeds(Start { role: Role::First, is_clone: false, restart: Restart::None { revision: 5000 } });
+    assert_eq!(guest.read("steps"), "STOP\ndisconnect\ncompact {\"revision\": \"5002\"}\nCONT\n");
 }

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use seedbed_guest_jobs::resume::Role;
+use seedbed_guest_jobs::resume::{Restart, Role};
 use seedbed_guest_jobs::upgrade::{GUEST_INFO_SCRIPT, UpgradeJob};
 use strum::VariantArray as _;
 
@@ -17,7 +17,7 @@ fn whole_scripts_pass_shellcheck() {
     let mut scripts = vec![
         GUEST_INFO_SCRIPT.to_owned(),
         Recovery.render(&guest).script,
-        Start { role: Role::First, is_clone: true }.render(&guest).script,
+        Start { role: Role::First, is_clone: true, restart: Restart::All }.render(&guest).script,
         Step(UpgradeJob::Reconfigure, Edit::Settings).render(&guest).script,
     ];
     scripts.extend(UpgradeJob::VARIANTS.iter().map(|job| job.render(&guest).script));
