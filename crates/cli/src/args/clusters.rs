@@ -67,7 +67,14 @@ pub(crate) enum ClusterCommand {
     ///
     /// Worker nodes shut down before control plane nodes. Use `cluster wake` to start the cluster again.
     #[command(visible_alias = "stop")]
-    Hibernate(ClustersArgs),
+    Hibernate {
+        #[command(flatten)]
+        clusters: ClustersArgs,
+        /// Save the memory of the nodes to disk instead of shutting them down, so that the cluster wakes in seconds and no container
+        /// restarts. This needs virtual machines. The cluster keeps the setting until you pass --keep-memory=false.
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        keep_memory: Option<bool>,
+    },
     /// Start a hibernated cluster.
     ///
     /// If a hibernation schedule shut the cluster down, the cluster runs until the next scheduled hibernation.

@@ -38,6 +38,9 @@ pub(crate) struct PoolCreateArgs {
     /// How many of the unclaimed members keep running. The others hibernate, and wake when they are claimed. Default: all.
     #[arg(long, value_name = "COUNT")]
     pub(crate) running: Option<u16>,
+    /// Let the members that hibernate save their memory to disk, so that a claim wakes them in seconds. This needs virtual machines.
+    #[arg(long, requires = "running")]
+    pub(crate) keep_memory: bool,
     /// The limit on the number of members, including the claimed ones. By default, only the capacity of the hosts limits
     /// it.
     #[arg(long, value_name = "COUNT")]

@@ -20,6 +20,10 @@ pub(crate) enum SnapshotCommand {
         /// Delete the snapshot after this time, such as 8h or 3d. By default, it is kept until you delete it.
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         expire_after: Option<kube::core::Duration>,
+        /// Also save the memory of the nodes, so that a restore takes seconds and no container restarts. The nodes are paused while the
+        /// snapshot is taken. This needs virtual machines.
+        #[arg(long)]
+        keep_memory: bool,
         #[command(flatten)]
         wait: WaitArgs<15>,
     },

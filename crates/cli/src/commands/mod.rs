@@ -16,6 +16,7 @@ mod pool;
 mod provide;
 mod release;
 mod remote;
+mod saved_memory;
 mod shell;
 mod snapshot;
 mod status;

@@ -48,11 +48,12 @@ pub(super) async fn cluster(
         }
         ClusterCommand::Forward { name } => publish_ports::forward(&seed().await?, name, console).await,
         ClusterCommand::Clone(args) => snapshot::clone(&seed().await?, args, console).await,
-        ClusterCommand::Hibernate(args) => {
-            power::set_power(&seed().await?, args, ClusterPowerState::Hibernated, console).await
+        ClusterCommand::Hibernate { clusters, keep_memory } => {
+            power::set_power(&seed().await?, clusters, ClusterPowerState::Hibernated, *keep_memory, console)
+                .await
         }
         ClusterCommand::Wake(args) => {
-            power::set_power(&seed().await?, args, ClusterPowerState::Running, console).await
+            power::set_power(&seed().await?, args, ClusterPowerState::Running, None, console).await
         }
     };
     result.map(|()| ExitCode::SUCCESS)

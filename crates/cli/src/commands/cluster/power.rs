@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use crate::{
     args::{ClustersArgs, Timeout},
+    commands::saved_memory,
     console::Console,
     error::Error,
     interrupt, members,
@@ -31,6 +32,7 @@ pub(super) async fn set_power(
     seed: &SeedCluster,
     args: &ClustersArgs,
     wanted: ClusterPowerState,
+    keep_memory: Option<bool>,
     console: &Console,
 ) -> Result<(), Error> {
     let api = seed.api::<DevCluster>();
@@ -58,12 +60,18 @@ pub(super) async fn set_power(
             Key::of(paused).described()
         )));
     }
+    if keep_memory == Some(true) {
+        for cluster in &clusters {
+            saved_memory::check(seed, cluster.host()).await?;
+        }
+    }
     if clusters.is_empty() {
         console.print_step("unchanged", &format!("no clusters found in namespace \"{}\"", seed.namespace()));
     }
+    let began = Timestamp::now();
     let hold = interrupt::hold();
     for cluster in &mut clusters {
-        if let Some(patch) = patch(cluster, wanted, Timestamp::now()) {
+        if let Some(patch) = patch(cluster, wanted, keep_memory, began) {
             *cluster = api
                 .patch(&cluster.name_any(), &PatchParams::default(), &Patch::Merge(patch))
                 .await
@@ -76,8 +84,19 @@ pub(super) async fn set_power(
     for cluster in clusters {
         if timeout.is_none() {
             console.print_step("requested", &Key::of(&cluster).qualified());
-        } else {
-            wait(seed, cluster, wanted, timeout, console).await?;
+            continue;
+        }
+        wait(seed, cluster.clone(), wanted, timeout, console).await?;
+        if cluster.spec.keeps_memory() {
+            saved_memory::print_fallbacks(seed, &cluster, began, console).await;
+        } else if wanted == ClusterPowerState::Running {
+            saved_memory::suggest(
+                seed,
+                &cluster,
+                "after `cluster hibernate --keep-memory`, a cluster wakes in seconds",
+                console,
+            )
+            .await;
         }
     }
     Ok(())
@@ -133,8 +152,16 @@ fn is_missing_mount(cluster: &DevCluster) -> bool {
 }
 
 /// Returns the change that asks for this state; none if the cluster has asked for it.
-fn patch(cluster: &DevCluster, wanted: ClusterPowerState, now: Timestamp) -> Option<Value> {
+fn patch(
+    cluster: &DevCluster,
+    wanted: ClusterPowerState,
+    keep_memory: Option<bool>,
+    now: Timestamp,
+) -> Option<Value> {
     let mut patch = json!({});
+    if let Some(keeps) = keep_memory.filter(|keeps| *keeps != cluster.spec.keeps_memory()) {
+        patch["spec"]["hibernation"]["keepMemory"] = json!(keeps);
+    }
     if cluster.spec.power_state.unwrap_or(ClusterPowerState::Running) != wanted {
         patch["spec"]["powerState"] = json!(wanted);
     }
@@ -194,7 +221,8 @@ mod tests {
     fn waking_in_the_night_leaves_the_spec_alone() {
         let mut cluster: DevCluster =
             serde_saphyr::from_str(crate::bundled::SAMPLE.split("---").next().unwrap()).unwrap();
-        let wake = |cluster: &DevCluster| patch(cluster, ClusterPowerState::Running, Timestamp::UNIX_EPOCH);
+        let wake =
+            |cluster: &DevCluster| patch(cluster, ClusterPowerState::Running, None, Timestamp::UNIX_EPOCH);
         assert_eq!(wake(&cluster), None);
         let night = json!({"start": "0 20 * * *", "end": "0 7 * * *", "timeZone": "UTC"});
         cluster.spec.hibernation = serde_json::from_value(json!({"schedules": [night]})).unwrap();

@@ -15,7 +15,7 @@ use crate::{
             preparation::{ANY_VERSION, check_mounts, check_objects, dry_run, load_images, names},
             requested::{create_directories, requested},
         },
-        versions,
+        saved_memory, versions,
     },
     console::Console,
     error::Error,
@@ -67,6 +67,9 @@ async fn create_and_wait(
     let request = Request::of(&json!([unversioned, origin.wanted().map(|wanted| wanted.to_string())]));
     // Getting a release can take minutes, after which no typo should appear.
     check_objects(seed, slice::from_ref(&unversioned)).await?;
+    if args.keep_memory {
+        saved_memory::check(seed, None).await?;
+    }
     let begun = request.begun::<ClusterPool>(seed, name).await?;
     let begun_version = begun.and_then(|pool| Version::parse(&pool.spec.template?.spec.version));
     let pool = pool_of(origin.prepare(seed, begun_version, console).await?);
@@ -141,6 +144,9 @@ fn pool(namespace: Option<&str>, args: &PoolCreateArgs, origin: &Origin<'_>, ver
         if let Some(number) = number {
             spec[field] = number.into();
         }
+    }
+    if args.keep_memory {
+        spec["keepMemory"] = true.into();
     }
     manifest("ClusterPool", namespace, &args.name, &spec)
 }

@@ -36,12 +36,14 @@ pub(super) async fn snapshot(
         console.go_live();
     }
     match command {
-        SnapshotCommand::Create { cluster, name, expire_after, wait } => {
-            take::create(seed, cluster, name.as_deref(), *expire_after, wait.timeout(), console).await
+        SnapshotCommand::Create { cluster, name, expire_after, keep_memory, wait } => {
+            take::create(seed, cluster, name.as_deref(), *expire_after, *keep_memory, wait.timeout(), console)
+                .await
         }
         SnapshotCommand::List(args) => list(seed, *args, console).await,
         SnapshotCommand::Restore { name, cluster, no_undo, wait } => {
-            restore::restore(seed, name, cluster.as_deref(), *no_undo, wait.timeout(), console).await?;
+            Box::pin(restore::restore(seed, name, cluster.as_deref(), *no_undo, wait.timeout(), console))
+                .await?;
             // The cluster may have other keys now.
             contexts::update(seed, console).await
         }

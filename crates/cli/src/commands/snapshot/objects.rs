@@ -133,7 +133,9 @@ pub(super) fn describe(snapshot: &ClusterSnapshot) -> String {
     let status = snapshot.status.clone().unwrap_or_default();
     let machines = seedbed_planner::message::count(status.machines.unwrap_or_default(), "machine");
     let size = status.size.unwrap_or_default();
-    format!("{}: {machines} of {}, {size}", snapshot.name_any(), status.cluster.unwrap_or_default())
+    let memory =
+        status.memory_size.map(|memory| format!(", of which {memory} is memory")).unwrap_or_default();
+    format!("{}: {machines} of {}, {size}{memory}", snapshot.name_any(), status.cluster.unwrap_or_default())
 }
 
 /// Returns what a complete snapshot contains, and all data of its Secret.

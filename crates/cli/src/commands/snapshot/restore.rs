@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use seedbed_crds::{
     ClusterRestore, ClusterRestoreSpec, ClusterSnapshot, DevCluster, LocalReference, MissingPool, NodePool,
@@ -15,6 +16,7 @@ use super::{
 };
 use crate::{
     args::Timeout,
+    commands::saved_memory,
     console::Console,
     error::Error,
     interrupt,
@@ -74,8 +76,11 @@ pub(super) async fn restore(
         console.print_step("requested", &format!("ClusterRestore {restore}"));
         return Ok(());
     }
-    if result.is_ok() {
+    if let Ok(done) = &result {
         console.print_step("restored", &format!("{cluster} to snapshot {name}"));
+        if contents.memory.is_some() {
+            saved_memory::print_fallbacks(seed, done, Timestamp::MIN, console).await;
+        }
     }
     if let Some(undo) = &status.undo_snapshot {
         print_undo(seed, undo, console).await;
@@ -89,6 +94,15 @@ pub(super) async fn restore(
         .find(|found| found.status == "True")
         .map(|found| format!("; {}", found.message));
     console.print_step("ready", &format!("{}{}", Key::of(&ready).qualified(), drift.unwrap_or_default()));
+    if !snapshot.spec.keep_memory {
+        saved_memory::suggest(
+            seed,
+            &ready,
+            "a snapshot from `snapshot create --keep-memory` is restored in seconds",
+            console,
+        )
+        .await;
+    }
     Ok(())
 }
 

@@ -1,20 +1,29 @@
 //! The command `snapshot create`, and the snapshot that a clone needs.
 
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use seedbed_crds::{ClusterSnapshot, ClusterSnapshotSpec, DevCluster, LocalReference, conditions::condition};
 
 use super::objects::{create_or_join, create_with_time, describe, disk_copies, host, time, wait};
-use crate::{args::Timeout, console::Console, error::Error, interrupt, seed_cluster::SeedCluster};
+use crate::{
+    args::Timeout, commands::saved_memory, console::Console, error::Error, interrupt,
+    seed_cluster::SeedCluster,
+};
 
 pub(super) async fn create(
     seed: &SeedCluster,
     cluster: &str,
     name: Option<&str>,
     expire_after: Option<kube::core::Duration>,
+    keep_memory: bool,
     timeout: Timeout,
     console: &Console,
 ) -> Result<(), Error> {
-    let wanted = prepare(seed, cluster, name.unwrap_or_default(), expire_after, console).await?;
+    if keep_memory {
+        saved_memory::check(seed, seed.get::<DevCluster>(cluster).await?.host()).await?;
+    }
+    let mut wanted = prepare(seed, cluster, name.unwrap_or_default(), expire_after, console).await?;
+    wanted.spec.keep_memory = keep_memory;
     // A snapshot that is complete lacks what was written since.
     let is_same = |found: &ClusterSnapshot| {
         found.spec == wanted.spec
@@ -94,5 +103,8 @@ pub(super) async fn until_complete(
 ) -> Result<ClusterSnapshot, Error> {
     let snapshot = wait(seed, name, condition::READY, timeout, console).await?;
     console.print_step("snapshot", &describe(&snapshot));
+    if snapshot.spec.keep_memory {
+        saved_memory::print_fallbacks(seed, &snapshot, Timestamp::MIN, console).await;
+    }
     Ok(snapshot)
 }
