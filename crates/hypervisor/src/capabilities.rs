@@ -26,10 +26,13 @@ impl Capabilities {
         };
         match domain_type {
             DomainType::Kvm => native,
-            // An emulated processor does not speculate, so that the kernel's mitigations would only cost time.
-            DomainType::Qemu => {
-                Self { emulates_processors: true, kernel_arguments: " mitigations=off", ..native }
-            }
+            // An emulated processor does not speculate, so that the kernel's mitigations would only cost time. Without
+            // tsc=reliable, Linux can distrust its counters, and then asks a slow emulated device for the time.
+            DomainType::Qemu => Self {
+                emulates_processors: true,
+                kernel_arguments: " mitigations=off tsc=reliable",
+                ..native
+            },
             // The disks are loop devices, which support only raw files with short paths.
             DomainType::Lxc => Self {
                 shares_kernel: true,
