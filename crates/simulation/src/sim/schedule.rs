@@ -193,6 +193,10 @@ impl Schedule {
         if has_snapshots && snapshots.with_probability(600_000) {
             actions.extend(lifecycle::draw_slip(&mut snapshots, clusters, length));
         }
+        let has_containers = Rng::new(seed).derive("containers").with_probability(400_000);
+        if has_snapshots && !has_containers && snapshots.with_probability(600_000) {
+            actions.extend(lifecycle::draw_memory(&mut snapshots, clusters, length));
+        }
         for index in 0..clusters {
             let at = rng.duration_between(Duration::ZERO, Duration::from_secs(20));
             actions.push(ScheduledAction { at, action: Action::CreateCluster(index, rng.next_u64()) });
@@ -245,7 +249,7 @@ impl Schedule {
             election: rng.with_probability(400_000),
             collects_garbage: Rng::new(seed).derive("collector").with_probability(500_000),
             shares_hosts: Rng::new(seed).derive("another seed cluster").with_probability(300_000),
-            has_containers: Rng::new(seed).derive("containers").with_probability(400_000),
+            has_containers,
             latency: LatencyProfile::random(&mut rng),
             actions,
             length,

@@ -20,7 +20,12 @@ impl SimulationRun {
         let edit = |cluster: usize, spec: Value| drop(env.patch_spec("DevCluster", CLUSTERS[cluster], &spec));
         match *action {
             A::TakeSnapshot(cluster) => {
-                let _ = env.create(objects::snapshot(&self.new_name(cluster), CLUSTERS[cluster]));
+                let mut snapshot = objects::snapshot(&self.new_name(cluster), CLUSTERS[cluster]);
+                let found = env.get("DevCluster", CLUSTERS[cluster]).unwrap_or_default();
+                if found["spec"]["hibernation"]["keepMemory"] == true {
+                    snapshot["spec"]["keepMemory"] = true.into();
+                }
+                let _ = env.create(snapshot);
             }
             A::Restore(cluster, which, skips_undo) => {
                 if let Some(snapshot) = nth(self.of_cluster("ClusterSnapshot", cluster), which) {
@@ -46,6 +51,7 @@ impl SimulationRun {
             A::SetFeatureGate(cluster, is_set) => {
                 edit(cluster, json!({"featureGates": is_set.then(|| json!({"Example": true}))}));
             }
+            A::KeepMemory(cluster) => edit(cluster, json!({"hibernation": {"keepMemory": true}})),
             A::SetKeepSnapshot(cluster) => edit(cluster, json!({"upgrade": {"keepSnapshot": true}})),
             A::LoseControlPlane(cluster, on_host) => {
                 let machine = format!("{}-cp-0", CLUSTERS[cluster]);

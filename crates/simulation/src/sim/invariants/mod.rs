@@ -15,6 +15,7 @@ mod ownership;
 mod permission;
 mod readiness;
 mod replicas;
+mod saved_memory;
 mod secrets;
 mod state;
 mod status;
@@ -131,7 +132,9 @@ impl InvariantChecker {
                 state.created_late.insert(call.object.clone(), self.env.elapsed());
             }
             state.volumes.remember(call);
+            let stale_memory = state.saved_memory.before_host_change(call, &contents);
             state.violation_if_ok = ownership::foreign_object(call, &contents)
+                .or(stale_memory)
                 .or_else(|| leftovers::creation_without_machine(call, &objects, &state));
             ordering::order_violation(call, &contents)
                 .or_else(|| self.before_host_change(call, &objects, &contents, &mut state))
@@ -175,6 +178,7 @@ impl InvariantChecker {
                 if let Some(host) = self.env.hosts().get(host) {
                     let contents = host.simulated.inventory_snapshot();
                     self.lock().data.after_host_change(&contents);
+                    self.lock().saved_memory.after_host_change(call, &contents);
                     self.lock().final_snapshots.after_host_change(&contents);
                     let problem = identity::after_host_change(&contents, &mut self.lock());
                     if let Some(problem) = problem {

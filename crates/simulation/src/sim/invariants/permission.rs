@@ -1,6 +1,6 @@
 //! The operator destroys nothing on a host that a user has not given up, and creates nothing that is being deleted.
 
-use seedbed_hypervisor::{Inventory, Owner, Verb};
+use seedbed_hypervisor::{Inventory, Owner, Verb, memory_volume};
 use seedbed_planner::names::is_volume_of;
 use seedbed_planner::volumes::cluster_of_volume;
 
@@ -142,7 +142,7 @@ fn volume_deletion(
     state: &mut State,
     stays: impl Fn(&str, &str) -> bool,
 ) -> Option<String> {
-    if data::is_copy(volume) {
+    if data::is_copy(volume.trim_end_matches(&memory_volume(""))) {
         return state.data.copy_deletion(volume);
     }
     match state.machines.iter().find(|(uid, _)| is_volume_of(volume, uid)) {

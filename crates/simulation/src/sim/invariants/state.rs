@@ -11,6 +11,7 @@ use super::claims::Claims;
 use super::data::Data;
 use super::final_snapshots::FinalSnapshots;
 use super::members::Members;
+use super::saved_memory::SavedMemory;
 use super::secrets::Secrets;
 use super::volume_history::VolumeHistory;
 use crate::sim::queries::{Objects, name, owner, path, uid};
@@ -40,6 +41,7 @@ pub struct State {
     pub data: Data,
     pub final_snapshots: FinalSnapshots,
     pub volumes: VolumeHistory,
+    pub saved_memory: SavedMemory,
     pub members: Members,
     pub claims: Claims,
     /// By the UID of a cluster that hibernates, or of a restore that has started: the cluster's name, and when that has ended.

@@ -35,6 +35,8 @@ pub(crate) enum LifecycleAction {
     /// Sets or removes a feature gate, which changes the control plane and replaces the workers.
     SetFeatureGate(usize, bool),
     SetKeepSnapshot(usize),
+    /// Sets `spec.hibernation.keepMemory`. The snapshots of such a cluster keep the memory too.
+    KeepMemory(usize),
     /// Deletes the cluster's first control plane machine, or its disks on the host if true.
     LoseControlPlane(usize, bool),
     /// Does what `kubectl replace` does with the file that created an object of this kind.
@@ -48,6 +50,20 @@ pub(crate) enum LifecycleAction {
     Slip(usize, &'static str, Propagation),
     /// Restores one of the cluster's final snapshots.
     BringBack(usize, u64),
+}
+
+/// Makes the clusters keep their memory, and lets the first one hibernate and wake.
+pub(crate) fn draw_memory(rng: &mut Rng, clusters: usize, length: Duration) -> Vec<ScheduledAction> {
+    use LifecycleAction as A;
+    let mut actions: Vec<_> =
+        (0..clusters).map(|cluster| (Duration::from_secs(30), A::KeepMemory(cluster))).collect();
+    let at = rng.duration_between(Duration::from_mins(1), length);
+    actions.push((at, A::SetHibernated(0, true)));
+    actions.push((
+        at + rng.duration_between(Duration::ZERO, Duration::from_mins(1)),
+        A::SetHibernated(0, false),
+    ));
+    scheduled(actions, length)
 }
 
 /// Draws a slip in Git and the way back.

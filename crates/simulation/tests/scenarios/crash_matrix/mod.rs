@@ -8,6 +8,7 @@ mod cluster_pools;
 mod crash_injector;
 mod effect_tracker;
 mod run;
+mod saved_memory;
 mod scenarios;
 mod volumes;
 
@@ -83,6 +84,7 @@ fn every_effect_is_reached_by_a_scenario() {
     }
     reached.extend(cluster_pools::reached());
     reached.extend(volumes::reached());
+    reached.extend(saved_memory::reached());
     let missing: Vec<String> = seedbed_planner::all_effects()
         .iter()
         .map(|(kind, name)| format!("{kind} {name}"))

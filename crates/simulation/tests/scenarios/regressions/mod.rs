@@ -15,6 +15,7 @@ mod outages;
 mod pki;
 mod placement;
 mod pools;
+mod saved_memory;
 mod settings;
 mod snapshots;
 mod specs;
