@@ -124,7 +124,7 @@ e2e-host: ## Install and use the package on an emulated Debian 13 laptop (hours)
 	@hack/e2e-host
 
 .PHONY: e2e-kvm
-e2e-kvm: ## Install and test the package on this computer, with KVM and the Internet (STEPS='quick-start snapshot upgrade cilium calico longhorn')
+e2e-kvm: ## Install and test the package on this computer, with KVM and the Internet (STEPS='quick-start snapshot upgrade cilium calico longhorn cases')
 	@tests/kvm $(STEPS)
 
 .PHONY: conformance

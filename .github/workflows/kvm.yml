@@ -10,7 +10,7 @@ on:
   workflow_dispatch:
     inputs:
       steps:
-        description: Some of quick-start, snapshot, upgrade, cilium, calico and longhorn. By default, all run.
+        description: Some of quick-start, snapshot, upgrade, cilium, calico and longhorn. By default, all of these run.
         type: string
         default: ""
 
@@ -55,7 +55,8 @@ jobs:
         # Shorter than the job's limit, so that the bundles are still uploaded.
         timeout-minutes: 160
         env:
-          STEPS: ${{ inputs.steps }}
+          # The step `cases` takes longer than this job may.
+          STEPS: ${{ inputs.steps || 'quick-start snapshot upgrade cilium calico longhorn' }}
         run: make e2e-kvm PACKAGE="$(echo "$RUNNER_TEMP"/packages/*.deb)"
       - name: Upload the support bundles
         if: failure() || cancelled()

@@ -257,6 +257,10 @@ impl TestEnvironment {
         run_command(self.seed_cluster.kubectl().command().args(arguments).arg("-f").arg(path))
     }
 
+    pub fn machine_type(&self) -> MachineType {
+        self.options.machines.unwrap()
+    }
+
     pub fn has_container_machines(&self) -> bool {
         self.options.machines == Some(MachineType::Container)
     }

@@ -58,8 +58,8 @@ fn functions() -> Vec<Case> {
         [Containers, Emulated] "workloads: the user's kubectl reaches the cluster directly" tests [Bridge], Sample, AsFound => workloads::users_kubectl_reaches_the_cluster;
         [Containers, Emulated] "workloads: pods reach all networks of your computer" tests [Bridge], Sample, AsFound => workloads::machines_networks_are_reachable;
         [Containers, Emulated] "workloads: an ineffective NetworkPolicy is reported" tests [Diagnosis], Sample, AsFound => workloads::ineffective_network_policy_is_reported;
-        [Short, Containers] "add-ons: a Service gets an address, a claim a volume, and an Ingress a certificate" tests [Ingresses, LocalVolumes], Addons, AsFound => addons::load_balancer_volume_and_ingress_work;
-        [Containers] "add-ons: a manifest is installed and removed" tests [OwnAddons], Addons, AsFound => addons::manifest_is_installed_and_removed;
+        [Short, Containers, Emulated] "add-ons: a Service gets an address, a claim a volume, and an Ingress a certificate" tests [Ingresses, LocalVolumes], Addons, AsFound => addons::load_balancer_volume_and_ingress_work;
+        [Containers, Emulated] "add-ons: a manifest is installed and removed" tests [OwnAddons], Addons, AsFound => addons::manifest_is_installed_and_removed;
         [Containers] "outages: an isolated node comes back" tests [NodeFailures], Addons, AsFound => outages::isolated_node_comes_back;
         [Short, Containers, Emulated] "images: pods run what was loaded" tests [Images], Sample, AsFound => images::pods_run_what_was_loaded;
         [Short, Containers, Emulated] "images: machines only read the registry" tests [Images], Sample, AsFound => images::machines_only_read_the_registry;
@@ -74,14 +74,14 @@ fn functions() -> Vec<Case> {
         [Containers] "conditions: have the error of a crash-looping kubelet" tests [Diagnosis], Sample, AsFound => settings::ending_kubelet_gives_its_error;
         [Containers, Emulated] "workers: a pool scales up and down" tests [NodePools], Sample, AsFound => workers::pool_scales_up_and_down;
         [Containers, Emulated] "workers: a pod writes to an extra disk" tests [ExtraDisks], Sample, AsFound => disks::pod_writes_to_raw_disk;
-        [Containers] "outages: a halted and a killed node come back" tests [NodeFailures], Sample, AsFound => outages::stopped_node_comes_back;
+        [Containers, Emulated] "outages: a halted and a killed node come back" tests [NodeFailures], Sample, AsFound => outages::stopped_node_comes_back;
         [Containers] "outages: the cluster comes back after a reboot of the host" tests [NodeFailures, Instances], Sample, AsFound => outages::cluster_survives_a_reboot_of_the_host;
         [Emulated] "idle: the operator writes nothing for two minutes" tests [OperatorLoad], Sample, AsFound => workers::idle_operator_writes_nothing;
         [Containers, Emulated] "deletion: leaves nothing on the host or in the seed cluster" tests [Deletion], Sample, ChangedClusters => deletion::leaves_nothing;
         [Emulated] "workers: a rollout survives a libvirtd outage" tests [NodePools], Sample, ChangedClusters => workers::rollout_survives_libvirtd_outage;
         [Containers] "conditions: have the reason of a pod that they wait for" tests [Diagnosis], Sample, ChangedClusters => settings::waiting_pod_gives_its_reason;
         [Containers] "control plane: three machines respond while their leader has no power" tests [HighAvailability], Sample, ChangedClusters => high_availability::control_plane_survives_its_leader;
-        [Containers] "control plane: three machines survive the failure of one" tests [HighAvailability], Sample, ChangedClusters => high_availability::control_plane_survives_a_failure;
+        [Containers, Emulated] "control plane: three machines survive the failure of one" tests [HighAvailability], Sample, ChangedClusters => high_availability::control_plane_survives_a_failure;
         [Containers] "control plane: etcd is rebuilt after it lost its quorum" tests [HighAvailability], Sample, ChangedClusters => high_availability::lost_quorum_is_recovered;
         [Upgrade] "upgrade: a cluster of the old version is Ready" tests [Upgrades], OldSample, AsFound => upgrades::old_cluster_is_ready;
         [Short, Upgrade] "upgrade: is rolled back if the version is reverted during the soak" tests [Rollbacks], OldSample, AsFound => upgrades::reverted_version_rolls_back;
@@ -114,7 +114,7 @@ fn alone() -> Vec<Case> {
         [Emulated] "snapshots: work on virtual machines" tests [Restores, Clones], Instance => snapshots::work_on_virtual_machines;
         [Bench] "benchmark: create, restore, clone and wake" tests [], Instance => snapshots::benchmark;
         [Commands] "commands: create a cluster from a k3d config file" tests [ConfigFiles], Instance => commands::k3d_file_becomes_a_cluster;
-        [Commands] "commands: create a cluster, publish its ports, upgrade and delete it" tests [Creation, Upgrades, HostAccess], Instance => commands::cluster_is_created_upgraded_and_deleted;
+        [Commands, Emulated] "commands: create a cluster, publish its ports, upgrade and delete it" tests [Creation, Deletion, Upgrades, Rollbacks, HostAccess], Instance => commands::cluster_is_created_upgraded_and_deleted;
         [Commands] "commands: load images, and look into a node" tests [Images], Instance => commands::images_and_nodes_are_managed;
         [Commands] "commands: use kind config files, also without an instance" tests [ConfigFiles], Instance => commands::kind_files_work;
         [Commands] "commands: downloads survive interruptions" tests [Installation], Instance => commands::downloads_survive_interruptions;
@@ -131,7 +131,7 @@ fn alone() -> Vec<Case> {
         [Containers] "instances: `up` waits for the sample of a stopped instance" tests [Instances], Nothing => instances::up_waits_for_a_stopped_sample;
         [Containers] "hosts: `down` leaves the computer as `up` found it" tests [Instances], Nothing => host_state::is_the_same_after_down;
         [Containers] "hosts: an unusual computer runs a cluster" tests [Instances], Nothing => unusual_hosts::run_a_cluster;
-        [Networks] "Cilium: replaces kube-proxy, through hibernation, a restore and a clone" tests [Hibernation, Cilium], Instance => networks::cilium::replaces_kube_proxy;
+        [Networks, Emulated] "Cilium: replaces kube-proxy, through hibernation, a restore and a clone" tests [Hibernation, Cilium], Instance => networks::cilium::replaces_kube_proxy;
         [Networks] "Cilium: enforces policies through a rollback and an upgrade" tests [Cilium], Instance => networks::cilium::survives_upgrades;
         [Networks] "Cilium: survives the loss of the node with the API address" tests [HighAvailability, Cilium], Instance => networks::cilium::survives_a_control_plane_node;
         [Networks] "Cilium: your own installation works in a clone, and its failure is named" tests [Clones, Cilium], Instance => networks::own_plugin::is_cloned_and_reported;
@@ -169,7 +169,7 @@ fn alone() -> Vec<Case> {
         [Snapshots] "data loss: a committed upgrade" tests [LateRollbacks], Nothing => data_loss::upgrades::committed_one_is_undone;
         [Snapshots] "data loss: a deletion during an upgrade" tests [Upgrades, FinalSnapshots], Nothing => data_loss::upgrades::deleted_cluster_completes_its_upgrade;
         [Snapshots] "data loss: a storage pool without reflinks" tests [Restores], Nothing => data_loss::full_disk::interrupted_copy_is_completed;
-        [Upgrade] "settings: a change is applied, and a wrong one is rolled back" tests [Settings], BareInstance => control_plane_settings::change_is_applied_or_rolled_back;
+        [Upgrade, Emulated] "settings: a change is applied, and a wrong one is rolled back" tests [Settings], BareInstance => control_plane_settings::change_is_applied_or_rolled_back;
         [Upgrade] "settings: three control plane nodes lose no write" tests [HighAvailability, Settings], BareInstance => control_plane_settings::three_nodes_lose_no_write;
         [Upgrade] "settings: each field has its effect" tests [Settings], BareInstance => control_plane_settings::fields::each_has_its_effect;
         [Upgrade] "settings: change together with the version" tests [Upgrades, Settings], BareInstance => control_plane_settings::change_together_with_the_version;

@@ -3,8 +3,6 @@
 use seedbed_instance::MachineType;
 use seedbed_tests::{TestContext, run_command};
 
-use super::environment::is_container;
-
 /// Prints the output of a test program without its summary, because `hack/test` would count its tests a second time.
 fn print_output(output: &str) {
     for line in output.lines().filter(|line| !line.starts_with("test result:")) {
@@ -31,13 +29,9 @@ fn run_tests_at(ctx: &TestContext, machines: MachineType, uri: &str, name: &str,
     assert!(output.contains("test result: ok. 1 passed") && !output.contains("not run:"), "{output}");
 }
 
-fn machine_type(ctx: &TestContext) -> MachineType {
-    if is_container(ctx) { MachineType::Container } else { MachineType::Emulated }
-}
-
 /// Runs the conformance suite that every hypervisor passes.
 pub async fn passes_conformance_suite(ctx: TestContext) {
-    run_tests(&ctx, machine_type(&ctx), "libvirt", &["passes_the_suite_on_a_real_host"]);
+    run_tests(&ctx, ctx.env.machine_type(), "libvirt", &["passes_the_suite_on_a_real_host"]);
 }
 
 /// Does the same with virtual machines that have empty disks, while the environment's own machines are containers.
@@ -47,7 +41,7 @@ pub async fn virtual_machines_pass_conformance_suite(ctx: TestContext) {
 
 /// Creates a machine, runs jobs in its guest, and deletes it.
 pub async fn runs_guest_jobs(ctx: TestContext) {
-    run_tests(&ctx, machine_type(&ctx), "real_guest", &[]);
+    run_tests(&ctx, ctx.env.machine_type(), "real_guest", &[]);
 }
 
 /// Ends a container machine and kills its callers, a hundred times each.

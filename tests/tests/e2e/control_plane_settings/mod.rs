@@ -1,4 +1,4 @@
-//! Changes the settings of a running control plane. The cases use container machines.
+//! Changes the settings of a running control plane.
 
 mod cluster;
 pub mod fields;

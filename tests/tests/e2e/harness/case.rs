@@ -17,7 +17,7 @@ pub enum Suite {
     Short,
     /// `make e2e-upgrade`, whose upgrades end at the version in `NEXT`.
     Upgrade,
-    /// The only suite whose instance has emulated virtual machines.
+    /// The only suite with virtual machines. They are emulated, unless `SEEDBED_MACHINES` is `kvm`.
     Emulated,
     Containers,
     Tutorial,

@@ -13,7 +13,7 @@ pub struct Selection {
     /// In the order of the catalog, in which they can share clusters.
     pub cases: Vec<Case>,
     pub suite: Option<Suite>,
-    /// The machine type of the shared instance.
+    /// The machine type of all cases that can use it.
     pub machines: Machines,
     /// No case starts that is expected to end after this time.
     deadline: Option<Timestamp>,
@@ -29,17 +29,23 @@ impl Selection {
         match name {
             "oldest" => Self::oldest(cases, results),
             "all" => {
-                let is_emulated = std::env::var("SEEDBED_MACHINES")
-                    .is_ok_and(|machines| machines == "emulated")
-                    || cases.iter().all(Case::is_only_emulated);
-                Ok(Self { cases, suite: None, machines: emulated_if(is_emulated), deadline: None, results })
+                let default = if cases.iter().all(Case::is_only_emulated) {
+                    Machines::Emulated
+                } else {
+                    Machines::Container
+                };
+                let machines = requested_virtual_machines().unwrap_or(default);
+                Ok(Self { cases, suite: None, machines, deadline: None, results })
             }
             _ => {
                 let suite = name.parse().map_err(
                     |_| "invalid SEEDBED_E2E_SUITE: `make e2e-list` shows the suites of all cases",
                 )?;
                 cases.retain(|case| case.suites.contains(&suite));
-                let machines = emulated_if(suite == Suite::Emulated);
+                let machines = match suite {
+                    Suite::Emulated => requested_virtual_machines().unwrap_or(Machines::Emulated),
+                    _ => Machines::Container,
+                };
                 Ok(Self { cases, suite: Some(suite), machines, deadline: None, results })
             }
         }
@@ -67,8 +73,11 @@ impl Selection {
 
     pub fn key(&self, case: &Case) -> Key {
         case.key(match case.work {
-            Work::Function { .. } => self.machines,
-            Work::Alone { .. } | Work::Script(_) => emulated_if(case.is_only_emulated()),
+            Work::Alone { .. } if self.machines == Machines::Container && case.is_only_emulated() => {
+                Machines::Emulated
+            }
+            Work::Function { .. } | Work::Alone { .. } => self.machines,
+            Work::Script(_) => Machines::Container,
         })
     }
 
@@ -84,8 +93,9 @@ impl Selection {
     }
 }
 
-fn emulated_if(is_emulated: bool) -> Machines {
-    if is_emulated { Machines::Emulated } else { Machines::Container }
+fn requested_virtual_machines() -> Option<Machines> {
+    let requested = std::env::var("SEEDBED_MACHINES").ok()?;
+    requested.parse().ok().filter(|machines| *machines != Machines::Container)
 }
 
 fn variable(name: &str) -> Result<u64, String> {

@@ -45,7 +45,7 @@ impl<'a> Steps<'a> {
 
     pub fn take(&mut self, snapshot: &'static str) -> Moment {
         let t = self.t;
-        let copies = if t.is_emulated() { "Overlay" } else { "Reflink" };
+        let copies = if t.has_virtual_machines() { "Overlay" } else { "Reflink" };
         t.check(
             "the host copies disks at once",
             t.seed("get hypervisorhost local").field("{.status.diskCopies}").prints(copies),

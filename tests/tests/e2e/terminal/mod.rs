@@ -54,7 +54,12 @@ impl Terminal {
         terminal.add_to_path(&terminal.programs.release.join("bin"));
         terminal.add_to_path(plugin.parent().unwrap());
         terminal.export("SEEDBED_PLUGIN", plugin);
-        terminal.export("SEEDBED_MACHINES", if terminal.is_emulated() { "emulated" } else { "container" });
+        let name = match machines {
+            MachineType::Container => "container",
+            MachineType::Emulated => "emulated",
+            MachineType::Kvm => "kvm",
+        };
+        terminal.export("SEEDBED_MACHINES", name);
         terminal.export("SEEDBED_HOSTS_FILE", "");
         terminal.export("NO_PROXY", "*");
         terminal.export("no_proxy", "*");
@@ -65,9 +70,7 @@ impl Terminal {
 
     /// Returns a terminal for the instance that the cases share.
     pub fn of(ctx: &TestContext) -> Self {
-        let machines =
-            if ctx.env.has_container_machines() { MachineType::Container } else { MachineType::Emulated };
-        let terminal = Self::new(ctx.env.instance(), machines);
+        let terminal = Self::new(ctx.env.instance(), ctx.env.machine_type());
         terminal.update_contexts();
         terminal
     }
@@ -86,6 +89,10 @@ impl Terminal {
 
     pub fn programs(&self) -> &Programs {
         &self.programs
+    }
+
+    pub fn has_virtual_machines(&self) -> bool {
+        self.machines != MachineType::Container
     }
 
     pub fn is_emulated(&self) -> bool {
