@@ -196,8 +196,8 @@ bench-upgrade: build-packages ## Measure how long an upgrade and its rollback ta
 	@hack/bench-upgrade
 
 .PHONY: bench-snapshot
-bench-snapshot: build-packages ## Measure how long a snapshot, a restore, a clone and a wake-up take, compared with a new cluster
-	@hack/test --case 'benchmark: create, restore, clone and wake'
+bench-snapshot: build-packages ## Measure how long a snapshot, a restore, a clone and a wake-up take, compared with a new cluster (MACHINES=emulated|kvm: with and without memory)
+	@hack/test --case 'benchmark: $(if $(filter emulated kvm,$(MACHINES)),restore and wake with,create, restore, clone and wake)'
 
 .PHONY: bench-volumes
 bench-volumes: build-packages ## Measure the volumes of seedbed-csi, compared with those of local-path-provisioner

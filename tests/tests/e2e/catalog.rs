@@ -4,8 +4,8 @@ use crate::harness::{Case, Feature, Installed, Leaves, Needs, Suite, Work};
 use crate::{
     access, action, addons, charts, commands, control_plane_settings, creation, data_loss, deletion, disks,
     docs, gitops, high_availability, host_state, hypervisor, images, install, instances, manifests, memory,
-    mishaps, network_policies, networks, outages, pod_networks, pools, remote, secrets, settings, snapshots,
-    storage, takeover, unusual_hosts, upgrades, user_data, workers, workloads,
+    mishaps, network_policies, networks, outages, pod_networks, pools, remote, saved_memory, secrets,
+    settings, snapshots, storage, takeover, unusual_hosts, upgrades, user_data, workers, workloads,
 };
 
 /// Each entry has its suites, its name, its features, what it needs, what it leaves, and its function.
@@ -112,6 +112,9 @@ fn alone() -> Vec<Case> {
         [Snapshots] "snapshots: an exported file becomes a cluster, and a restart loses nothing" tests [Exports], Instance => snapshots::exported_file_becomes_a_cluster;
         [Snapshots] "snapshots: work with three control plane nodes" tests [HighAvailability, Restores, Clones], Instance => snapshots::work_with_three_control_planes;
         [Emulated] "snapshots: work on virtual machines" tests [Restores, Clones], Instance => snapshots::work_on_virtual_machines;
+        [Emulated] "saved memory: no container restarts in a restore or a wake-up" tests [SavedMemory, Hibernation, Restores, CsiVolumes], Instance => saved_memory::no_container_restarts;
+        [Emulated] "saved memory: the disks are enough, also for an export and a pool" tests [SavedMemory, FinalSnapshots, Exports, Clones, ClusterPools], BareInstance => saved_memory::disks_are_enough;
+        [Emulated] "benchmark: restore and wake with and without memory" tests [SavedMemory, Hibernation, Restores], Instance => saved_memory::benchmark;
         [Bench] "benchmark: create, restore, clone and wake" tests [], Instance => snapshots::benchmark;
         [Commands] "commands: create a cluster from a k3d config file" tests [ConfigFiles], Instance => commands::k3d_file_becomes_a_cluster;
         [Commands, Emulated] "commands: create a cluster, publish its ports, upgrade and delete it" tests [Creation, Deletion, Upgrades, Rollbacks, HostAccess], Instance => commands::cluster_is_created_upgraded_and_deleted;

@@ -44,6 +44,7 @@ mod outside;
 mod pod_networks;
 mod pools;
 mod remote;
+mod saved_memory;
 mod secrets;
 mod settings;
 mod snapshots;

@@ -34,6 +34,8 @@ pub enum Feature {
     Certificates,
     #[strum(to_string = "Snapshots and restores")]
     Restores,
+    #[strum(to_string = "Snapshots and hibernation with memory")]
+    SavedMemory,
     #[strum(to_string = "Clones")]
     Clones,
     #[strum(to_string = "Exporting and importing snapshots")]
