@@ -72,6 +72,11 @@ spec:
               A number of identical clusters that are kept ready, so that a `ClusterClaim`
               gets one without waiting.
             properties:
+              keepMemory:
+                description: |-
+                  If true, new members get `spec.hibernation.keepMemory`, so that a claim wakes a hibernated one in seconds. This needs
+                  virtual machines.
+                type: boolean
               maxSize:
                 description: >-
                   The limit on the number of members, including the claimed ones. If unset, only
@@ -1384,10 +1389,16 @@ spec:
                       hibernation:
                         description: >-
                           Schedules during which the cluster hibernates, even though `powerState` is
-                          `Running`.
+                          `Running`, and whether it keeps its memory.
                         nullable: true
                         properties:
+                          keepMemory:
+                            description: |-
+                              If true, the machines save their memory to disk instead of shutting down. The cluster then wakes in seconds, and no container
+                              restarts. This needs virtual machines.
+                            type: boolean
                           schedules:
+                            default: []
                             description: |-
                               The cluster hibernates from each `start` of a schedule until the next `end` of that schedule. A start is ignored
                               if the cluster was created after it, or if the annotation `seedbed.dev/woken-at` contains a later time.
@@ -1420,8 +1431,6 @@ spec:
                               type: object
                             maxItems: 16
                             type: array
-                        required:
-                        - schedules
                         type: object
                       hostAliases:
                         description: |-

@@ -113,6 +113,11 @@ spec:
                 required:
                 - name
                 type: object
+              keepMemory:
+                description: |-
+                  If true, the snapshot also has the memory of the machines, which are paused while it is taken. A restore then takes seconds, and no
+                  container restarts. This needs virtual machines.
+                type: boolean
             type: object
             x-kubernetes-validations:
             - message: "clusterRef must name the DevCluster to take the snapshot of, such as {name: demo}, and cannot be combined with importHostRef"
@@ -197,6 +202,12 @@ spec:
                 format: int32
                 nullable: true
                 type: integer
+              memorySize:
+                description: >-
+                  How much of `size` is the memory of the machines. Absent if the snapshot has
+                  only their disks.
+                nullable: true
+                type: string
               nodeCIDR:
                 description: The address range of the machines.
                 nullable: true
@@ -238,7 +249,9 @@ spec:
             has(self.spec.clusterRef) == has(oldSelf.spec.clusterRef) &&
             (!has(self.spec.clusterRef) || self.spec.clusterRef == oldSelf.spec.clusterRef) &&
             has(self.spec.importHostRef) == has(oldSelf.spec.importHostRef) && (!has(self.spec.importHostRef)
-            || self.spec.importHostRef == oldSelf.spec.importHostRef)
+            || self.spec.importHostRef == oldSelf.spec.importHostRef) &&
+            has(self.spec.keepMemory) == has(oldSelf.spec.keepMemory) && (!has(self.spec.keepMemory) ||
+            self.spec.keepMemory == oldSelf.spec.keepMemory)
     served: true
     storage: true
     subresources:

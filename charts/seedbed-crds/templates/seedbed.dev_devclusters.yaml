@@ -900,10 +900,16 @@ spec:
               hibernation:
                 description: >-
                   Schedules during which the cluster hibernates, even though `powerState` is
-                  `Running`.
+                  `Running`, and whether it keeps its memory.
                 nullable: true
                 properties:
+                  keepMemory:
+                    description: |-
+                      If true, the machines save their memory to disk instead of shutting down. The cluster then wakes in seconds, and no container
+                      restarts. This needs virtual machines.
+                    type: boolean
                   schedules:
+                    default: []
                     description: |-
                       The cluster hibernates from each `start` of a schedule until the next `end` of that schedule. A start is ignored
                       if the cluster was created after it, or if the annotation `seedbed.dev/woken-at` contains a later time.
@@ -936,8 +942,6 @@ spec:
                       type: object
                     maxItems: 16
                     type: array
-                required:
-                - schedules
                 type: object
               hostAliases:
                 description: |-
@@ -1564,12 +1568,19 @@ spec:
                 description: The progress of hibernation; unset while the cluster runs.
                 nullable: true
                 properties:
+                  savedMemoryBytes:
+                    description: >-
+                      The disk space of the host that the saved memory of the machines counts for.
+                      Absent if the machines were shut down.
+                    format: int64
+                    nullable: true
+                    type: integer
                   since:
                     description: When the cluster reached this stage.
                     format: date-time
                     type: string
                   stage:
-                    description: "The current stage. Known values: StoppingWorkers, StoppingControlPlanes, Hibernated, Waking."
+                    description: "The current stage. Known values: SavingMemory, StoppingWorkers, StoppingControlPlanes, Hibernated, LoadingMemory, Waking."
                     maxLength: 63
                     type: string
                 required:

@@ -313,6 +313,24 @@ spec:
                     description: The UID of the `DevMachine` that had the disks.
                     maxLength: 64
                     type: string
+                  memory:
+                    description: Set if the machine continues with its memory from the snapshot.
+                    nullable: true
+                    properties:
+                      domainUUID:
+                        description: The UUID of the libvirt domain that had the memory.
+                        maxLength: 36
+                        type: string
+                      etcdRevision:
+                        description: |-
+                          The revision that etcd has to reach, so that clients from before the restore list their objects again. If absent, etcd is rebuilt
+                          with a higher revision, which restarts the control plane.
+                        format: int64
+                        nullable: true
+                        type: integer
+                    required:
+                    - domainUUID
+                    type: object
                   nodeCIDR:
                     description: The node CIDR that the configuration files on the disks contain.
                     maxLength: 64
