@@ -71,6 +71,7 @@ fn target(target: SettingTarget) -> &'static str {
         SettingTarget::KubeletFlag => "kubelet, flag",
         SettingTarget::KubeletEnvironment => "kubelet, environment",
         SettingTarget::ContainerdEnvironment => "containerd, environment",
+        SettingTarget::ServiceUnit => "containerd, kubelet and all containers, systemd unit",
         SettingTarget::ContainerdRuntime => "containerd, `io.containerd.cri.v1.runtime`",
         SettingTarget::ContainerdImages => "containerd, `io.containerd.cri.v1.images`",
         SettingTarget::StaticPodProbe => "static pods of the control plane, probe",

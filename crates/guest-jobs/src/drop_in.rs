@@ -28,7 +28,8 @@ pub(crate) fn files(timing: TimingProfile) -> Vec<GuestFile> {
     let services = SERVICES.iter().filter_map(|(target, service)| {
         let path = format!("/etc/systemd/system/{service}.service.d/50-seedbed-timing.conf");
         let variables = lines(timing, *target, |name, value| format!("Environment=\"{name}={value}\"\n"))?;
-        Some(GuestFile::public(path, format!("[Service]\n{variables}")))
+        let settings = lines(timing, SettingTarget::ServiceUnit, |name, value| format!("{name}={value}\n"))?;
+        Some(GuestFile::public(path, format!("[Service]\n{variables}{settings}")))
     });
     containerd_config(timing).into_iter().chain(services).collect()
 }

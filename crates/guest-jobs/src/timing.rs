@@ -36,6 +36,8 @@ pub enum SettingTarget {
     KubeletEnvironment,
     /// An environment variable of containerd. Its shims inherit all but `GOMAXPROCS`, which containerd sets for them.
     ContainerdEnvironment,
+    /// A setting of the systemd units of containerd and the kubelet, which all containers inherit.
+    ServiceUnit,
     /// A setting of containerd's plugin `io.containerd.cri.v1.runtime`.
     ContainerdRuntime,
     /// A setting of containerd's plugin `io.containerd.cri.v1.images`.
@@ -250,6 +252,20 @@ pub const RELAXED_SETTINGS: &[TimingSetting] = &[
         standard: "",
         relaxed: "1",
         reason: "the same reason as for the static pods; importing a container image uses at most one CPU",
+    },
+    TimingSetting {
+        target: SettingTarget::ServiceUnit,
+        name: "TimerSlackNSec",
+        standard: "50us",
+        relaxed: "20ms",
+        reason: "an emulator discards its caches at each switch between processes, and the Go runtime causes most switches with very short sleeps; in return, each sleep or timeout of a container can last 20 ms longer",
+    },
+    TimingSetting {
+        target: SettingTarget::ServiceUnit,
+        name: "CPUSchedulingPolicy",
+        standard: "other",
+        relaxed: "batch",
+        reason: "a process that wakes up does not interrupt the running one, which saves more switches; in return, it waits until the end of that time slice",
     },
     TimingSetting {
         target: SettingTarget::ContainerdRuntime,
