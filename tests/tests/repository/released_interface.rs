@@ -141,11 +141,7 @@ fn frees_fields(rule: &Value, old: &Value) -> bool {
     let parts = operands(rule.as_str().unwrap(), " && ");
     let compares = |pair: &[&str]| {
         let field = pair[0].trim_start_matches("has(self.").split(')').next().unwrap();
-        field.starts_with("spec.")
-            && pair.join(" && ")
-                == format!(
-                    "has(self.{field}) == has(oldSelf.{field}) && (!has(self.{field}) || self.{field} == oldSelf.{field})"
-                )
+        field.starts_with("spec.") && pair.join(" && ") == is_unchanged(field)
     };
     old == "self.spec == oldSelf.spec" && parts.chunks(2).all(compares)
 }
@@ -169,6 +165,31 @@ fn needs_new_field(rule: &Value, released_fields: &Value) -> bool {
         let pointer = format!("/{}", path.replace('.', "/properties/"));
         path.chars().all(|c| c.is_alphanumeric() || c == '.') && released_fields.pointer(&pointer).is_none()
     })
+}
+
+/// Returns true if the rule is the old one, and also forbids changes of a field that the release did not have.
+fn freezes_new_field(rule: &Value, old: &Value, released_fields: &Value) -> bool {
+    let prefix = format!("{} && ", old.as_str().unwrap());
+    let Some(added) = rule.as_str().unwrap().strip_prefix(&prefix) else { return false };
+    let field = added.trim_start_matches("has(self.").split(')').next().unwrap();
+    let pointer = format!("/{}", field.replace('.', "/properties/"));
+    added == is_unchanged(field) && released_fields.pointer(&pointer).is_none()
+}
+
+/// Returns the rule that forbids changes of an optional field.
+fn is_unchanged(field: &str) -> String {
+    format!(
+        "has(self.{field}) == has(oldSelf.{field}) && (!has(self.{field}) || self.{field} == oldSelf.{field})"
+    )
+}
+
+#[test]
+fn only_a_new_field_may_become_immutable() {
+    let released = json!({"spec": {"properties": {"old": {}}}});
+    for (field, expected) in [("spec.new", true), ("spec.old", false)] {
+        let rule = json!(format!("a && {}", is_unchanged(field)));
+        assert_eq!(freezes_new_field(&rule, &json!("a"), &released), expected, "{field}");
+    }
 }
 
 /// Returns where today's schema lacks a field of the released one, or may reject or change what that accepted.
@@ -203,7 +224,11 @@ fn breaks(path: &str, released: &Value, today: &Value) -> Vec<String> {
             "required" => is_subset(new, old),
             "x-kubernetes-validations" => entries(&rules(new)).all(|rule| {
                 entries(&rules(old)).any(|old| {
-                    old == rule || loosens(rule, old) || extends_key(rule, old) || frees_fields(rule, old)
+                    old == rule
+                        || loosens(rule, old)
+                        || extends_key(rule, old)
+                        || frees_fields(rule, old)
+                        || freezes_new_field(rule, old, &released["properties"])
                 }) || restates(rule, &released["pattern"])
                     || without_underscore(rule).is_some_and(|narrower| {
                         entries(&rules(old)).any(|old| *old == narrower)
