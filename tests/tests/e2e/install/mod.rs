@@ -29,7 +29,7 @@ pub fn debian_package(computer: &mut Computer) {
             "kubectl can complete the plugin",
             user.command("kubectl_complete-seedbed node ha").prints("halt"),
         );
-        t.check("a second `up` prints one step", up_prints_one_step(user));
+        t.check("a second `up` changes nothing", up_changes_nothing(user));
 
         let before = t.check("`status` lists the processes", processes(user));
         show(&install);
@@ -62,7 +62,7 @@ pub fn tarball(computer: &mut Computer) {
         );
         user.seedbed("up --contexts --pack").arg(format!("http://{FILES}/{}", dist.pack)).run();
         wait_for_nodes(user);
-        t.check("a second `up` keeps the packed release", up_prints_one_step(user));
+        t.check("a second `up` keeps the packed release", up_changes_nothing(user));
     });
 }
 
@@ -112,9 +112,10 @@ fn show(command: &CommandLine) -> String {
     text
 }
 
-fn up_prints_one_step(user: &User<'_>) -> Result<(), String> {
+fn up_changes_nothing(user: &User<'_>) -> Result<(), String> {
     let log = show(&user.seedbed("up"));
-    ensure(log.lines().filter(|line| line.contains(" s  ")).count() == 1, &log)
+    let steps = log.lines().filter_map(|line| line.split_once(" s  ")?.1.split_whitespace().next());
+    ensure(steps.eq(["unchanged", "done"]), &log)
 }
 
 /// Returns the lines of `status` with the IDs of the processes.
