@@ -16,7 +16,8 @@ const CTR: &str = r#"case "$*" in
   *"images mount "*) cp -r "$ROOT/image/." "${@: -1}" ;;
   *"tasks ls --quiet" | *"containers ls "*) echo pod ;;
   *"tasks ls") [ ! -e "$ROOT/running" ] || echo 'pod 1 RUNNING' ;;
-  *"tasks kill --all "*) rm -f "$ROOT/running" ;;
+  *"tasks kill --all "*) rm -f "$ROOT/running" && : >"$ROOT/killed-all" ;;
+  *"tasks kill "*) rm -f "$ROOT/running" ;;
 esac
 "#;
 const SYSTEMCTL: &str = r#"case "$*" in
@@ -181,4 +182,16 @@ fn node_with_its_memory_compacts_past_the_last_revision_and_keeps_its_pods() {
     guest.program("fake/ctr", r#"echo "ctr $*" >>"$ROOT/steps""#);
     guest.succeeds(Start { role: Role::First, is_clone: false, restart: Restart::None { revision: 5000 } });
     assert_eq!(guest.read("steps"), "STOP\ndisconnect\ncompact {\"revision\": \"5002\"}\nCONT\n");
+}
+
+#[test]
+fn etcd_is_rebuilt_beside_the_pods_of_a_node_with_its_memory() {
+    for (restart, kills_all) in [(Restart::ControlPlane, false), (Restart::All, true)] {
+        let guest = Guest::upgraded();
+        prepare(&guest);
+        guest.succeeds(Start { role: Role::First, is_clone: false, restart });
+        assert_eq!(guest.read(etcd::TOKEN), "machine");
+        assert!(!guest.has("violated"), "etcd was running when its data was moved");
+        assert_eq!(guest.has("killed-all"), kills_all);
+    }
 }
