@@ -14,7 +14,7 @@ use super::session::Session;
 use crate::HypervisorError;
 
 /// Writes most of what a freeze would have to write, while the guest still works.
-pub(super) const FLUSH: &str = "timeout 15 sync --file-system / || true";
+const FLUSH: &str = "timeout 15 sync --file-system / || true";
 const WAIT_UNTIL_FROZEN: &str =
     r#"exec timeout 18 sh -c 'until [ -e "$0/frozen" ]; do sleep 0.01; done' "$1""#;
 /// `mkdir -p` would wait for the frozen root file system.

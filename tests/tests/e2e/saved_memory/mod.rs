@@ -40,7 +40,13 @@ pub fn no_container_restarts(computer: &mut Computer) {
     t.check("nothing later is there", t.child("dev", "get configmap later").refuses("*NotFound*"));
     watch_has_expired(t, &version);
 
-    for command in ["cluster hibernate dev --keep-memory", "stop", "start", "cluster wake dev"] {
+    application.shell("echo only-in-the-cache >/data/unsynced").run();
+    t.seedbed("cluster hibernate dev --keep-memory").run();
+    t.check(
+        "the volume has the last write, so that it is complete without the memory",
+        t.shell(r#"grep --quiet only-in-the-cache "$1"/*.pv"#).arg(t.instance().dir().join("pool")).output(),
+    );
+    for command in ["stop", "start", "cluster wake dev"] {
         t.seedbed(command).run();
     }
     continues();

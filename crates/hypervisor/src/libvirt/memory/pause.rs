@@ -5,11 +5,13 @@ use std::time::{Duration, Instant, SystemTime};
 use virt::domain::Domain;
 use virt::sys;
 
-use crate::libvirt::freeze::FLUSH;
 use crate::libvirt::session::Session;
 use crate::libvirt::xml::{CLOCK_NAMESPACE, STOPPED_CLOCK};
 use crate::{HypervisorError, Owner, PowerState};
 
+/// No freeze follows, so this has to cover volumes and extra disks too. `sync` cannot be killed while it waits for an NFS server
+/// that is gone, and the guest agent waits for every process that has its output open.
+const FLUSH: &str = "timeout 15 sh -c 'sync & wait' >/dev/null 2>&1";
 /// The guest agent's own command for this fails without `hwclock`, which the guest image does not have.
 const SET_CLOCK: &str = r#"exec date --set "@$1""#;
 /// A clock is behind by the time that its command took to start. The first command after a pause is the slowest.
