@@ -3,10 +3,10 @@
 //! A volume is listed before the guest can have it, and until the guest has certainly lost it.
 
 use virt::domain::Domain;
-use virt::sys;
 
+use super::domain_metadata::MetadataSlot;
 use super::session::Session;
-use super::xml::{Attachments, VOLUMES_NAMESPACE};
+use super::xml::Attachments;
 use crate::{AttachedVolume, HypervisorError, Owner, PowerState};
 
 impl Session {
@@ -57,15 +57,6 @@ impl Session {
             None => volumes.remove(volume),
         };
         let xml = Attachments { start, volumes }.render().map_err(|error| self.xml_error(&error))?;
-        let kind = i32::try_from(sys::VIR_DOMAIN_METADATA_ELEMENT).unwrap_or_default();
-        domain
-            .set_metadata(
-                kind,
-                Some(&xml),
-                Some("seedbed-volumes"),
-                Some(VOLUMES_NAMESPACE),
-                sys::VIR_DOMAIN_AFFECT_LIVE,
-            )
-            .map_err(|error| self.map_error(&error))
+        self.write_metadata(domain, &MetadataSlot::VOLUMES, Some(&xml))
     }
 }

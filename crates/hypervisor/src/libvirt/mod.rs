@@ -15,6 +15,7 @@ mod containers;
 mod copies;
 mod directories;
 mod disk_copies;
+mod domain_metadata;
 mod domains;
 mod errors;
 mod events;

@@ -3,6 +3,7 @@
 use virt::domain::Domain;
 use virt::sys;
 
+use crate::libvirt::domain_metadata::MetadataSlot;
 use crate::libvirt::session::Session;
 use crate::libvirt::xml::{ATTACHED_NAMESPACE, IMAGES_DIR, parse_disk_list, render_disk_list};
 use crate::{AttachedDisk, HypervisorError, PowerState};
@@ -69,12 +70,7 @@ impl Session {
         domain: &Domain,
         disks: &[(String, String)],
     ) -> Result<(), HypervisorError> {
-        let kind = i32::try_from(sys::VIR_DOMAIN_METADATA_ELEMENT).unwrap_or_default();
         let xml = render_disk_list(disks).map_err(|error| self.xml_error(&error))?;
-        let key = Some("seedbed-attached");
-        let live = sys::VIR_DOMAIN_AFFECT_LIVE;
-        domain
-            .set_metadata(kind, Some(&xml), key, Some(ATTACHED_NAMESPACE), live)
-            .map_err(|error| self.map_error(&error))
+        self.write_metadata(domain, &MetadataSlot::DISKS, Some(&xml))
     }
 }

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use virt::domain::Domain;
-use virt::sys;
 
+use crate::libvirt::domain_metadata::MetadataSlot;
 use crate::libvirt::session::Session;
-use crate::libvirt::xml::{CLOCK_NAMESPACE, STOPPED_CLOCK};
+use crate::libvirt::xml::STOPPED_CLOCK;
 use crate::{HypervisorError, Owner, PowerState};
 
 /// No freeze follows, so this has to cover volumes and extra disks too. `sync` cannot be killed while it waits for an NFS server
@@ -33,7 +33,7 @@ impl Session {
             if let Err(error) = self.run_in_guest(guest.name, &guest.domain, FLUSH, &[]) {
                 tracing::warn!(%error, "failed to flush the guest's caches");
             }
-            self.mark_clock(&guest.domain, Some(STOPPED_CLOCK))
+            self.write_metadata(&guest.domain, &MetadataSlot::CLOCK, Some(STOPPED_CLOCK))
         })?;
         self.for_all(guests, |guest| self.suspend_with_libvirt(&guest.domain))
     }
@@ -74,20 +74,6 @@ impl Session {
                 break;
             }
         }
-        self.mark_clock(domain, None)
-    }
-
-    /// The mark is saved and loaded with the memory, and disappears when the domain is powered off.
-    fn mark_clock(&self, domain: &Domain, mark: Option<&str>) -> Result<(), HypervisorError> {
-        let kind = i32::try_from(sys::VIR_DOMAIN_METADATA_ELEMENT).unwrap_or_default();
-        domain
-            .set_metadata(
-                kind,
-                mark,
-                Some("seedbed-clock"),
-                Some(CLOCK_NAMESPACE),
-                sys::VIR_DOMAIN_AFFECT_LIVE,
-            )
-            .map_err(|error| self.map_error(&error))
+        self.write_metadata(domain, &MetadataSlot::CLOCK, None)
     }
 }

@@ -6,9 +6,10 @@ use uuid::Uuid;
 use virt::domain::Domain;
 use virt::sys;
 
+use crate::libvirt::domain_metadata::MetadataSlot;
 use crate::libvirt::session::Session;
 use crate::libvirt::volumes::completion_marker;
-use crate::libvirt::xml::{DomainXml, MEMORY_NAMESPACE, SavedMemory, parse_domain};
+use crate::libvirt::xml::{DomainXml, SavedMemory, parse_domain};
 use crate::{DomainSpec, HypervisorError, memory_volume};
 
 /// Returns the name of the volume with the memory of a hibernated domain.
@@ -69,16 +70,7 @@ impl Session {
         record: Option<&SavedMemory>,
     ) -> Result<(), HypervisorError> {
         let xml = record.map(SavedMemory::render).transpose().map_err(|error| self.xml_error(&error))?;
-        let kind = i32::try_from(sys::VIR_DOMAIN_METADATA_ELEMENT).unwrap_or_default();
-        domain
-            .set_metadata(
-                kind,
-                xml.as_deref(),
-                Some("seedbed-memory"),
-                Some(MEMORY_NAMESPACE),
-                sys::VIR_DOMAIN_AFFECT_CONFIG,
-            )
-            .map_err(|error| self.map_error(&error))
+        self.write_metadata(domain, &MetadataSlot::MEMORY, xml.as_deref())
     }
 
     /// Makes sure that the domain never loads the memory that it has now, and frees the space of its own.
