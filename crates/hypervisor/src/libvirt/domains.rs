@@ -144,6 +144,11 @@ impl Session {
         domain.set_metadata(kind, None, None, Some(NAMESPACE), flags).map_err(|error| self.map_error(&error))
     }
 
+    /// Returns the XML with which the domain would boot.
+    pub(super) fn definition(&self, domain: &Domain) -> Result<String, HypervisorError> {
+        domain.xml_desc(sys::VIR_DOMAIN_XML_INACTIVE).map_err(|error| self.map_error(&error))
+    }
+
     pub(super) fn agent_command(
         &self,
         name: &str,

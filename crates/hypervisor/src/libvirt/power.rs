@@ -1,7 +1,6 @@
 //! Shuts guests down, suspends them, and disconnects them from their networks.
 
 use virt::domain::Domain;
-use virt::sys;
 
 use super::session::Session;
 use super::xml::{DomainXml, parse_domain, render_nic};
@@ -66,9 +65,7 @@ impl Session {
             return Ok(found.nics.iter().all(|nic| nic.link_up));
         }
         // Only the definition still has a network card that was detached to disconnect it.
-        let defined =
-            domain.xml_desc(sys::VIR_DOMAIN_XML_INACTIVE).map_err(|error| self.map_error(&error))?;
-        let defined = parse_domain(&defined).map_err(|error| self.xml_error(&error))?;
+        let defined = parse_domain(&self.definition(domain)?).map_err(|error| self.xml_error(&error))?;
         Ok(defined.nics.is_empty())
     }
 

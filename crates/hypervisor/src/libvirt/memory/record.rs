@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 use virt::domain::Domain;
-use virt::sys;
 
 use crate::libvirt::domain_metadata::MetadataSlot;
 use crate::libvirt::session::Session;
@@ -93,10 +92,5 @@ impl Session {
         let pool = self.storage_pool()?;
         self.remove_volume(&pool, &completion_marker(volume))?;
         self.remove_volume(&pool, volume)
-    }
-
-    /// Returns the XML with which the domain would boot.
-    pub(super) fn definition(&self, domain: &Domain) -> Result<String, HypervisorError> {
-        domain.xml_desc(sys::VIR_DOMAIN_XML_INACTIVE).map_err(|error| self.map_error(&error))
     }
 }
