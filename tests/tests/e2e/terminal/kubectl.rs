@@ -23,7 +23,9 @@ impl Terminal {
 
     /// Returns a kubectl command for a child cluster in the namespace `default`.
     pub fn child(&self, cluster: &str, words: &str) -> CommandLine {
-        self.command(&format!("kubectl --context default-{cluster} --request-timeout 20s")).words(words)
+        let seconds = 20 * self.patience();
+        self.command(&format!("kubectl --context default-{cluster} --request-timeout {seconds}s"))
+            .words(words)
     }
 
     /// Returns a merge patch for an object of the seed cluster. `spec` is YAML.

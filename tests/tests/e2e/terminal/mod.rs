@@ -99,6 +99,11 @@ impl Terminal {
         self.machines == MachineType::Emulated
     }
 
+    /// Returns the factor by which time limits are longer for this machine type.
+    fn patience(&self) -> u64 {
+        if self.is_emulated() { 8 } else { 1 }
+    }
+
     pub fn export(&mut self, name: &str, value: impl AsRef<OsStr>) {
         self.variables.insert(name.to_owned(), Some(value.as_ref().to_owned()));
     }
@@ -202,8 +207,7 @@ impl Terminal {
         what: &str,
         mut attempt: impl FnMut() -> Result<T, String>,
     ) -> T {
-        let patience = if self.is_emulated() { 8 } else { 1 };
-        let deadline = Instant::now() + Duration::from_secs(seconds * patience);
+        let deadline = Instant::now() + Duration::from_secs(seconds * self.patience());
         loop {
             match attempt() {
                 Err(_) if Instant::now() < deadline => std::thread::sleep(pause),
