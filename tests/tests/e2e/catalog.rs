@@ -111,7 +111,7 @@ fn alone() -> Vec<Case> {
     alone! {
         [Snapshots] "snapshots: an exported file becomes a cluster, and a restart loses nothing" tests [Exports], Instance => snapshots::exported_file_becomes_a_cluster;
         [Snapshots] "snapshots: work with three control plane nodes" tests [HighAvailability, Restores, Clones], Instance => snapshots::work_with_three_control_planes;
-        [Emulated] "snapshots: work on virtual machines" tests [Restores, Clones], Instance => snapshots::work_on_virtual_machines;
+        [Emulated] "snapshots: work on virtual machines" tests [Restores, Clones, LocalVolumes], Instance => snapshots::work_on_virtual_machines;
         [Emulated] "saved memory: no container restarts in a restore or a wake-up" tests [SavedMemory, Hibernation, Restores, CsiVolumes], Instance => saved_memory::no_container_restarts;
         [Emulated] "saved memory: the disks are enough, also for an export and a pool" tests [SavedMemory, FinalSnapshots, Exports, Clones, ClusterPools], BareInstance => saved_memory::disks_are_enough;
         [Emulated] "benchmark: restore and wake with and without memory" tests [SavedMemory, Hibernation, Restores], Instance => saved_memory::benchmark;

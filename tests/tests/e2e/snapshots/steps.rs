@@ -79,6 +79,10 @@ impl<'a> Steps<'a> {
     /// Creates the cluster `try`, and deletes the snapshot.
     pub fn clone(&mut self, moment: &Moment) {
         let t = self.t;
+        // Two CPUs can emulate only one cluster at a time.
+        if t.is_emulated() {
+            t.seedbed("cluster hibernate demo --keep-memory").run();
+        }
         self.until_ready(
             "clone",
             "try",
@@ -86,19 +90,20 @@ impl<'a> Steps<'a> {
         );
         t.wait_for(60, "the clone has the rows of the snapshot", || moment.is_in(t, "try"));
         t.child("try", "create configmap only-here").run();
+        t.check("the clone has its own nodes", has_own_nodes(t, "try"));
+        t.seedbed("snapshot delete").arg(moment.snapshot).run();
+        let rows = rows::in_api(t, "try").unwrap();
+        t.wait_for(60, "the clone writes without its snapshot", || rows::has_rows(t, "try", rows + 2));
+
+        if t.is_emulated() {
+            t.seedbed("cluster hibernate try --keep-memory").run();
+            t.seedbed("cluster wake demo").run();
+        }
         t.check(
             "the source lacks what the clone writes",
             t.child("demo", "get configmap only-here --ignore-not-found --output name").prints(""),
         );
-        for (cluster, what) in [("demo", "the source keeps its nodes"), ("try", "the clone has its own")] {
-            t.check(
-                what,
-                t.child(cluster, "get nodes").field(ADDRESSES).prints(&addresses(t, cluster).text()),
-            );
-        }
-        t.seedbed("snapshot delete").arg(moment.snapshot).run();
-        let rows = rows::in_api(t, "try").unwrap();
-        t.wait_for(60, "the clone writes without its snapshot", || rows::has_rows(t, "try", rows + 2));
+        t.check("the source keeps its nodes", has_own_nodes(t, "demo"));
     }
 
     pub fn hibernate_and_wake(&mut self) {
@@ -163,6 +168,10 @@ const ADDRESSES: &str = "{.items[*].status.addresses[0].address}";
 
 fn addresses(t: &Terminal, cluster: &str) -> CommandLine {
     t.seed(&format!("get devmachines --selector seedbed.dev/cluster={cluster}")).field(ADDRESSES)
+}
+
+fn has_own_nodes(t: &Terminal, cluster: &str) -> Result<(), String> {
+    t.child(cluster, "get nodes").field(ADDRESSES).prints(&addresses(t, cluster).text())
 }
 
 /// Returns the time in whole seconds, as the statuses of pods have it.
