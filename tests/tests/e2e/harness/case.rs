@@ -134,7 +134,7 @@ impl Case {
             (Some(needs), _) if needs.upgrades() => 8,
             (Some(_), _) => 2,
             (None, [Suite::Install | Suite::Fresh]) => 60,
-            (None, [Suite::Networks | Suite::Takeover | Suite::Team | Suite::Tutorial]) => 20,
+            (None, [Suite::Networks | Suite::Takeover | Suite::Team | Suite::Tutorial, ..]) => 20,
             (None, _) => 9,
         };
         let slowdown = if machines == Machines::Emulated { 3 } else { 1 };
