@@ -47,7 +47,8 @@ fn run_cases(catalog: Vec<Case>) -> Result<ExitCode, String> {
     let mut arguments = Arguments::from_args();
     arguments.test_threads = Some(1);
     let requested = std::env::var("SEEDBED_E2E_SUITE").ok();
-    let selection = Selection::new(requested.as_deref().unwrap_or("all"), &catalog, &arguments)?;
+    let mut selection = Selection::new(requested.as_deref().unwrap_or("all"), &catalog, &arguments)?;
+    selection.postpone_emulated_addons();
     if arguments.list {
         print_list(&selection.cases);
         return Ok(ExitCode::SUCCESS);

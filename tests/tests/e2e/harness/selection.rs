@@ -7,10 +7,10 @@ use libtest_mimic::{Arguments, Trial};
 use seedbed_tests::results::oldest::{Candidate, next_batch};
 use seedbed_tests::results::{Key, Machines, Outcome, Results};
 
-use super::{Case, Suite, Work, progress, record};
+use super::{Case, Leaves, Needs, Suite, Work, progress, record};
 
 pub struct Selection {
-    /// In the order of the catalog, in which they can share clusters.
+    /// In an order in which they can share clusters.
     pub cases: Vec<Case>,
     pub suite: Option<Suite>,
     /// The machine type of all cases that can use it.
@@ -69,6 +69,20 @@ impl Selection {
         let machines = batch.first().map_or(Machines::Container, |key| key.machines);
         cases.retain(|case| batch.contains(&case.key(machines)));
         Ok(Self { cases, suite: None, machines, deadline: Some(deadline), results })
+    }
+
+    /// Add-ons stay in the sample, and their idle pods take much of an emulated CPU. So the cases that need none come first.
+    pub fn postpone_emulated_addons(&mut self) {
+        if self.machines != Machines::Emulated {
+            return;
+        }
+        let keeps_plain_sample = |case: &Case| {
+            matches!(
+                case.work,
+                Work::Function { needs: Needs::NewInstance | Needs::Sample, leaves: Leaves::AsFound, .. }
+            )
+        };
+        self.cases.sort_by_key(|case| !keeps_plain_sample(case));
     }
 
     pub fn key(&self, case: &Case) -> Key {
