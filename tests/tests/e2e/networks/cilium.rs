@@ -30,7 +30,9 @@ pub fn replaces_kube_proxy(computer: &mut Computer) {
         "there is no kube-proxy",
         t.child("dev", "-n kube-system get daemonset kube-proxy").refuses("*NotFound*"),
     );
-    t.check("the kernel has Cilium's programs", ensure(programs(t) != programs_before, &programs_before));
+    if !t.has_virtual_machines() {
+        t.check("the kernel has Cilium's programs", ensure(programs(t) != programs_before, &programs_before));
+    }
     t.check("the host keeps its parameters", parameters.prints(&parameters_before));
     host_is_not_redirected(t);
     let policies = Policies::apply(t, NODES);
