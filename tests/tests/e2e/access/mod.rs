@@ -36,5 +36,10 @@ pub fn virtual_machines_have_mounts_nfs_and_apparmor(computer: &mut Computer) {
         "the pod has the runtime's profile",
         web::exec(t, "dev", "cat /proc/1/attr/current").prints("cri-containerd.apparmor.d (enforce)"),
     );
+    let screen = t.seedbed("snapshot create dev second --keep-memory").screen();
+    t.check(
+        "a snapshot says why it has only the disks",
+        screen.and_then(|screen| like(&screen, "*dev-cp-0 mounts a directory of the host*")),
+    );
     nfs::volume_works_with_own_profile(t);
 }
