@@ -10,6 +10,7 @@ mod metadata;
 mod network;
 mod pool;
 mod size;
+mod snapshot;
 mod virtiofs;
 mod volume;
 
@@ -20,8 +21,7 @@ pub(crate) use container::{
 pub(crate) use container_init::with_current_init;
 pub(crate) use domain::{
     BootPaths, DiskXml, DomainXml, Driver, PoolVolumes, has_apparmor, next_disk_letter, parse_domain,
-    render_domain, render_hotplug_disk, render_memory_snapshot, render_nic, render_scsi_disk,
-    render_snapshot, snapshot_domain_xml,
+    render_domain, render_hotplug_disk, render_nic, render_scsi_disk,
 };
 pub(crate) use element::XmlError;
 pub(crate) use memory::{CLOCK_NAMESPACE, MEMORY_NAMESPACE, STOPPED_CLOCK, SavedMemory, for_loading};
@@ -31,6 +31,7 @@ pub(crate) use metadata::{
 pub(crate) use network::{NetworkXml, parse_network, render_network, render_record, render_reservation};
 pub(crate) use pool::{pool_path, render_pool};
 pub(crate) use size::resized;
+pub(crate) use snapshot::{render_memory_snapshot, render_snapshot, snapshot_domain_xml};
 pub(crate) use volume::{VolumeXml, parse_volume, render_backup, render_volume};
 
 #[cfg(test)]
