@@ -1,13 +1,15 @@
 //! The command `upgrade`. It only writes objects: the operator does the rest, also if the command is interrupted.
 
+mod plan;
+
 use std::time::{Duration, Instant};
 
 use kube::{
     ResourceExt as _,
-    api::{DeleteParams, Patch, PatchParams, PostParams},
+    api::{Patch, PatchParams},
 };
 use seedbed_crds::{
-    ClusterUpgrade, DevCluster, UpgradePhase, UpgradeStepState,
+    ClusterUpgrade, DevCluster, UpgradeStepState,
     conditions::{Reason, condition},
 };
 use seedbed_planner::upgrade::Version;
@@ -16,12 +18,12 @@ use tokio::time::sleep;
 
 use super::versions;
 use crate::{
-    args::{ClusterArgs, OutputArgs, UpgradeArgs, UpgradeCommand},
+    args::{ClusterArgs, UpgradeArgs, UpgradeCommand},
     console::Console,
     error::Error,
     interrupt,
     objects::{HasState as _, Key, State},
-    output::{headings, itemized, table},
+    output::itemized,
     releases::{choose, warn_if_untested},
     seed_cluster::SeedCluster,
 };
@@ -38,7 +40,7 @@ pub(super) async fn upgrade(
     let seed = &seed.in_own_namespace();
     match command {
         UpgradeCommand::Plan { upgrade, patch, output } => {
-            plan(seed, upgrade, patch.as_ref(), *output, console).await
+            plan::plan(seed, upgrade, patch.as_ref(), *output, console).await
         }
         UpgradeCommand::Start { upgrade, soak } => start(seed, upgrade, *soak, console).await,
         UpgradeCommand::Cancel(args) => cancel(seed, args, console).await,
@@ -125,116 +127,12 @@ fn has_reason(state: &State, type_: &str, reasons: &[Reason]) -> bool {
             .is_some_and(|found| reasons.iter().any(|reason| reason.as_str() == found.reason))
 }
 
-async fn plan(
-    seed: &SeedCluster,
-    args: &UpgradeArgs,
-    patch: Option<&Value>,
-    output: OutputArgs,
-    console: &Console,
-) -> Result<(), Error> {
-    let (cluster, version) = if let Some(patch) = patch {
-        // The API server finds misspelled and immutable fields.
-        let api = seed.api::<DevCluster>();
-        let params = PatchParams::default().dry_run().validation_strict();
-        let edited = api
-            .patch(&args.name, &params, &Patch::Merge(patch))
-            .await
-            .map_err(seed.failed("check the edit"))?;
-        let version = edited.spec.version.clone();
-        (edited, version)
-    } else {
-        target(seed, args, &console.on_standard_error())
-            .await
-            .map(|(cluster, version)| (cluster, version.to_string()))?
-    };
-    let edit = patch.map_or(json!({}), |patch| patch["spec"].clone());
-    let object = json!({
-        "metadata": {"generateName": format!("{}-plan-", args.name)},
-        "spec": {"clusterRef": {"name": args.name}, "version": version, "dryRun": true, "edit": edit},
-    });
-    let api = seed.api::<ClusterUpgrade>();
-    let object = serde_json::from_value(object).map_err(|error| Error::api("describe the plan", &error))?;
-    let name =
-        api.create(&PostParams::default(), &object).await.map_err(seed.failed("create the plan"))?.name_any();
-    let deadline = Instant::now() + GRACE_PERIOD.min(args.wait.timeout().for_prerequisite().duration());
-    let checked = async {
-        loop {
-            let plan: ClusterUpgrade = seed.get(&name).await?;
-            let is_final = has_reason(
-                &plan.state(),
-                condition::SUCCEEDED,
-                &[Reason::PreflightPassed, Reason::PreflightFailed],
-            );
-            if is_final && !waits_for_release(&plan) || Instant::now() > deadline {
-                return Ok::<_, Error>(plan);
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    };
-    let plan = tokio::select! {
-        plan = checked => plan,
-        _ = tokio::signal::ctrl_c() => Err(problem(&cluster, "interrupted".to_owned())),
-    };
-    api.delete(&name, &DeleteParams::default()).await.map_err(seed.failed("delete the plan"))?;
-    let plan = plan?;
-    if let Some(format) = output.format {
-        console.print_objects(format, &[&plan])?;
-    } else {
-        console.print(&if patch.is_some() { actions(&plan) } else { steps(&plan) });
-        findings(&plan).strip_prefix('\n').inspect(|text| console.print_paragraph(text));
-    }
-    let state = plan.state();
-    if has_reason(&state, condition::SUCCEEDED, &[Reason::PreflightPassed]) {
-        return Ok(());
-    }
-    Err(problem(
-        &cluster,
-        match message(&state, condition::SUCCEEDED) {
-            "" => "the operator did not create the plan in time: check that it is running, and try again"
-                .to_owned(),
-            why => format!("the upgrade to {version} would not start: {why}"),
-        },
-    ))
-}
-
 fn waits_for_release(upgrade: &ClusterUpgrade) -> bool {
     upgrade
         .status
         .iter()
         .flat_map(|status| &status.findings)
         .any(|found| found.check == seedbed_crds::PreflightCheck::Release)
-}
-
-fn steps(upgrade: &ClusterUpgrade) -> String {
-    let rows = upgrade.status.iter().flat_map(|status| &status.steps).map(|step| {
-        let rollback = if upgrade.status.as_ref().is_some_and(|status| is_reversible(status, &step.id)) {
-            "yes"
-        } else {
-            "no"
-        };
-        vec![
-            format!("{:?}", step.phase),
-            step.target.name.clone(),
-            step.to.clone().unwrap_or_default(),
-            rollback.to_owned(),
-        ]
-    });
-    table([headings(&["STEP", "OF", "TO", "ROLLBACK"])].into_iter().chain(rows))
-}
-
-/// Returns what each step does, without those that are the same for every edit.
-fn actions(upgrade: &ClusterUpgrade) -> String {
-    let steps = upgrade.status.iter().flat_map(|status| &status.steps);
-    let steps = steps.filter(|step| !matches!(step.phase, UpgradePhase::Preflight | UpgradePhase::Snapshot));
-    steps.map(|step| format!("{:<14}{}", step.phase.as_str(), step.message)).collect::<Vec<_>>().join("\n")
-}
-
-fn is_reversible(status: &seedbed_crds::ClusterUpgradeStatus, id: &str) -> bool {
-    status
-        .steps
-        .iter()
-        .take_while(|step| Some(&step.id) != status.point_of_no_return.as_ref())
-        .any(|step| step.id == id)
 }
 
 fn findings(upgrade: &ClusterUpgrade) -> String {

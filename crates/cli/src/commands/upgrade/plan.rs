@@ -1,0 +1,128 @@
+//! The command `upgrade plan`, which lets the operator check an upgrade without running it.
+
+use std::time::Instant;
+
+use kube::{
+    ResourceExt as _,
+    api::{DeleteParams, Patch, PatchParams, PostParams},
+};
+use seedbed_crds::{
+    ClusterUpgrade, DevCluster, UpgradePhase,
+    conditions::{Reason, condition},
+};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::{GRACE_PERIOD, POLL_INTERVAL, findings, has_reason, message, problem, target, waits_for_release};
+use crate::{
+    args::{OutputArgs, UpgradeArgs},
+    console::Console,
+    error::Error,
+    objects::HasState as _,
+    output::{headings, table},
+    seed_cluster::SeedCluster,
+};
+
+pub(super) async fn plan(
+    seed: &SeedCluster,
+    args: &UpgradeArgs,
+    patch: Option<&Value>,
+    output: OutputArgs,
+    console: &Console,
+) -> Result<(), Error> {
+    let (cluster, version) = if let Some(patch) = patch {
+        // The API server finds misspelled and immutable fields.
+        let api = seed.api::<DevCluster>();
+        let params = PatchParams::default().dry_run().validation_strict();
+        let edited = api
+            .patch(&args.name, &params, &Patch::Merge(patch))
+            .await
+            .map_err(seed.failed("check the edit"))?;
+        let version = edited.spec.version.clone();
+        (edited, version)
+    } else {
+        target(seed, args, &console.on_standard_error())
+            .await
+            .map(|(cluster, version)| (cluster, version.to_string()))?
+    };
+    let edit = patch.map_or(json!({}), |patch| patch["spec"].clone());
+    let object = json!({
+        "metadata": {"generateName": format!("{}-plan-", args.name)},
+        "spec": {"clusterRef": {"name": args.name}, "version": version, "dryRun": true, "edit": edit},
+    });
+    let api = seed.api::<ClusterUpgrade>();
+    let object = serde_json::from_value(object).map_err(|error| Error::api("describe the plan", &error))?;
+    let name =
+        api.create(&PostParams::default(), &object).await.map_err(seed.failed("create the plan"))?.name_any();
+    let deadline = Instant::now() + GRACE_PERIOD.min(args.wait.timeout().for_prerequisite().duration());
+    let checked = async {
+        loop {
+            let plan: ClusterUpgrade = seed.get(&name).await?;
+            let is_final = has_reason(
+                &plan.state(),
+                condition::SUCCEEDED,
+                &[Reason::PreflightPassed, Reason::PreflightFailed],
+            );
+            if is_final && !waits_for_release(&plan) || Instant::now() > deadline {
+                return Ok::<_, Error>(plan);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+    let plan = tokio::select! {
+        plan = checked => plan,
+        _ = tokio::signal::ctrl_c() => Err(problem(&cluster, "interrupted".to_owned())),
+    };
+    api.delete(&name, &DeleteParams::default()).await.map_err(seed.failed("delete the plan"))?;
+    let plan = plan?;
+    if let Some(format) = output.format {
+        console.print_objects(format, &[&plan])?;
+    } else {
+        console.print(&if patch.is_some() { actions(&plan) } else { steps(&plan) });
+        findings(&plan).strip_prefix('\n').inspect(|text| console.print_paragraph(text));
+    }
+    let state = plan.state();
+    if has_reason(&state, condition::SUCCEEDED, &[Reason::PreflightPassed]) {
+        return Ok(());
+    }
+    Err(problem(
+        &cluster,
+        match message(&state, condition::SUCCEEDED) {
+            "" => "the operator did not create the plan in time: check that it is running, and try again"
+                .to_owned(),
+            why => format!("the upgrade to {version} would not start: {why}"),
+        },
+    ))
+}
+
+fn steps(upgrade: &ClusterUpgrade) -> String {
+    let rows = upgrade.status.iter().flat_map(|status| &status.steps).map(|step| {
+        let rollback = if upgrade.status.as_ref().is_some_and(|status| is_reversible(status, &step.id)) {
+            "yes"
+        } else {
+            "no"
+        };
+        vec![
+            format!("{:?}", step.phase),
+            step.target.name.clone(),
+            step.to.clone().unwrap_or_default(),
+            rollback.to_owned(),
+        ]
+    });
+    table([headings(&["STEP", "OF", "TO", "ROLLBACK"])].into_iter().chain(rows))
+}
+
+/// Returns what each step does, without those that are the same for every edit.
+fn actions(upgrade: &ClusterUpgrade) -> String {
+    let steps = upgrade.status.iter().flat_map(|status| &status.steps);
+    let steps = steps.filter(|step| !matches!(step.phase, UpgradePhase::Preflight | UpgradePhase::Snapshot));
+    steps.map(|step| format!("{:<14}{}", step.phase.as_str(), step.message)).collect::<Vec<_>>().join("\n")
+}
+
+fn is_reversible(status: &seedbed_crds::ClusterUpgradeStatus, id: &str) -> bool {
+    status
+        .steps
+        .iter()
+        .take_while(|step| Some(&step.id) != status.point_of_no_return.as_ref())
+        .any(|step| step.id == id)
+}
