@@ -37,9 +37,12 @@ pub(super) fn add(instance: &Instance, wanted: Wanted, console: &Console) -> Res
 }
 
 pub(super) async fn available(seed: &SeedCluster) -> Result<Vec<Version>, Error> {
+    Ok(releases(seed).await?.iter().filter_map(|release| Version::parse(&release.spec.version)).collect())
+}
+
+pub(super) async fn releases(seed: &SeedCluster) -> Result<Vec<KubernetesRelease>, Error> {
     let releases = Api::<KubernetesRelease>::all(seed.client.clone()).list(&ListParams::default()).await;
-    let releases = releases.map_err(seed.failed("list the releases"))?;
-    Ok(releases.iter().filter_map(|release| Version::parse(&release.spec.version)).collect())
+    Ok(releases.map_err(seed.failed("list the releases"))?.items)
 }
 
 /// Returns the version of a release that the seed has. An instance first gets one that it lacks.

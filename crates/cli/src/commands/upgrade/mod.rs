@@ -29,7 +29,7 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a problem may last before the command ends. A new release needs a moment to reach the host.
+/// How long a problem may last before the command ends. The operator needs a moment to notice that one is gone.
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 pub(super) async fn upgrade(
@@ -133,6 +133,19 @@ fn waits_for_release(upgrade: &ClusterUpgrade) -> bool {
         .iter()
         .flat_map(|status| &status.findings)
         .any(|found| found.check == seedbed_crds::PreflightCheck::Release)
+}
+
+/// Returns true if the upgrade lacks a release that the operator is copying to a host.
+async fn waits_for_transfer(seed: &SeedCluster, upgrade: &ClusterUpgrade) -> bool {
+    if !waits_for_release(upgrade) {
+        return false;
+    }
+    // A user who may not list releases gets the finding instead.
+    let releases = versions::releases(seed).await.unwrap_or_default();
+    releases.iter().any(|release| {
+        release.spec.version == upgrade.spec.version
+            && has_reason(&release.state(), condition::RELEASE_AVAILABLE, &[Reason::ReleaseTransferring])
+    })
 }
 
 fn findings(upgrade: &ClusterUpgrade) -> String {
@@ -239,9 +252,8 @@ async fn start(
                 console.print_step("waiting", message(&state, condition::SUCCEEDED));
                 return Ok(());
             }
-            obstacle = state
-                .is(condition::STALLED)
-                .then(|| obstacle_of(upgrade, message(&state, condition::STALLED)));
+            let is_blocked = state.is(condition::STALLED) && !waits_for_transfer(seed, upgrade).await;
+            obstacle = is_blocked.then(|| obstacle_of(upgrade, message(&state, condition::STALLED)));
         }
         match obstacle {
             Some(obstacle) if fine_at.elapsed() > GRACE_PERIOD => return Err(problem(&cluster, obstacle)),

@@ -1,6 +1,6 @@
 //! The command `upgrade plan`, which lets the operator check an upgrade without running it.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use kube::{
     ResourceExt as _,
@@ -13,7 +13,10 @@ use seedbed_crds::{
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::{GRACE_PERIOD, POLL_INTERVAL, findings, has_reason, message, problem, target, waits_for_release};
+use super::{
+    GRACE_PERIOD, POLL_INTERVAL, findings, has_reason, message, problem, target, waits_for_release,
+    waits_for_transfer,
+};
 use crate::{
     args::{OutputArgs, UpgradeArgs},
     console::Console,
@@ -22,6 +25,9 @@ use crate::{
     output::{headings, table},
     seed_cluster::SeedCluster,
 };
+
+/// After this time without a result, the command says what it waits for.
+const QUIET_TIME: Duration = Duration::from_secs(10);
 
 pub(super) async fn plan(
     seed: &SeedCluster,
@@ -54,23 +60,9 @@ pub(super) async fn plan(
     let object = serde_json::from_value(object).map_err(|error| Error::api("describe the plan", &error))?;
     let name =
         api.create(&PostParams::default(), &object).await.map_err(seed.failed("create the plan"))?.name_any();
-    let deadline = Instant::now() + GRACE_PERIOD.min(args.wait.timeout().for_prerequisite().duration());
-    let checked = async {
-        loop {
-            let plan: ClusterUpgrade = seed.get(&name).await?;
-            let is_final = has_reason(
-                &plan.state(),
-                condition::SUCCEEDED,
-                &[Reason::PreflightPassed, Reason::PreflightFailed],
-            );
-            if is_final && !waits_for_release(&plan) || Instant::now() > deadline {
-                return Ok::<_, Error>(plan);
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    };
+    let deadline = args.wait.timeout().for_prerequisite().deadline();
     let plan = tokio::select! {
-        plan = checked => plan,
+        plan = wait_for_checks(seed, &name, deadline, console) => plan,
         _ = tokio::signal::ctrl_c() => Err(problem(&cluster, "interrupted".to_owned())),
     };
     api.delete(&name, &DeleteParams::default()).await.map_err(seed.failed("delete the plan"))?;
@@ -93,6 +85,39 @@ pub(super) async fn plan(
             why => format!("the upgrade to {version} would not start: {why}"),
         },
     ))
+}
+
+/// Returns the plan when its checks have a result, when something has kept them from running for a while, or at the deadline.
+async fn wait_for_checks(
+    seed: &SeedCluster,
+    name: &str,
+    deadline: Instant,
+    console: &Console,
+) -> Result<ClusterUpgrade, Error> {
+    let mut fine_at = Instant::now();
+    let mut explain_at = Some(fine_at + QUIET_TIME);
+    loop {
+        let plan: ClusterUpgrade = seed.get(name).await?;
+        let state = plan.state();
+        let is_checked =
+            has_reason(&state, condition::SUCCEEDED, &[Reason::PreflightPassed, Reason::PreflightFailed]);
+        if is_checked && !waits_for_release(&plan) {
+            return Ok(plan);
+        }
+        // The operator writes the first status only after it has asked all nodes, and a busy one can take minutes.
+        if state.condition(condition::SUCCEEDED).is_none() || waits_for_transfer(seed, &plan).await {
+            fine_at = Instant::now();
+        }
+        if fine_at.elapsed() > GRACE_PERIOD || Instant::now() > deadline {
+            return Ok(plan);
+        }
+        if explain_at.take_if(|time| *time <= Instant::now()).is_some() {
+            console
+                .on_standard_error()
+                .print_step("waiting", "for the operator to check the release and the nodes");
+        }
+        sleep(POLL_INTERVAL).await;
+    }
 }
 
 fn steps(upgrade: &ClusterUpgrade) -> String {
