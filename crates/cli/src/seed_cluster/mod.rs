@@ -30,6 +30,18 @@ pub(crate) struct SeedCluster {
 }
 
 impl SeedCluster {
+    #[cfg(test)]
+    pub(crate) fn of_client(client: Client) -> Self {
+        Self {
+            client,
+            instance: None,
+            address: String::new(),
+            namespace: None,
+            kubeconfig: None,
+            context: None,
+        }
+    }
+
     pub(crate) fn with_kubeconfig(self, kubeconfig: Option<PathBuf>) -> Self {
         Self { kubeconfig, ..self }
     }

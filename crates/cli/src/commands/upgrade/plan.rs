@@ -1,6 +1,6 @@
 //! The command `upgrade plan`, which lets the operator check an upgrade without running it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kube::{
     ResourceExt as _,
@@ -11,7 +11,7 @@ use seedbed_crds::{
     conditions::{Reason, condition},
 };
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{
     GRACE_PERIOD, POLL_INTERVAL, findings, has_reason, message, problem, target, waits_for_release,
@@ -62,7 +62,7 @@ pub(super) async fn plan(
         api.create(&PostParams::default(), &object).await.map_err(seed.failed("create the plan"))?.name_any();
     let deadline = args.wait.timeout().for_prerequisite().deadline();
     let plan = tokio::select! {
-        plan = wait_for_checks(seed, &name, deadline, console) => plan,
+        plan = wait_for_checks(seed, &name, deadline.into(), console) => plan,
         _ = tokio::signal::ctrl_c() => Err(problem(&cluster, "interrupted".to_owned())),
     };
     api.delete(&name, &DeleteParams::default()).await.map_err(seed.failed("delete the plan"))?;
@@ -150,4 +150,67 @@ fn is_reversible(status: &seedbed_crds::ClusterUpgradeStatus, id: &str) -> bool 
         .iter()
         .take_while(|step| Some(&step.id) != status.point_of_no_return.as_ref())
         .any(|step| step.id == id)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use http::{Request, Response};
+    use kube::{Client, client::Body};
+
+    use super::*;
+    use crate::objects::state_with;
+
+    const CHECKED_AFTER: Duration = Duration::from_mins(3);
+
+    fn status(type_: &str, reason: Reason) -> Value {
+        json!({"conditions": state_with("", type_, "False", reason.as_str(), "").conditions})
+    }
+
+    fn without_release() -> Value {
+        let mut status = status(condition::SUCCEEDED, Reason::PreflightFailed);
+        status["findings"] = json!([{"check": "Release", "object": "", "severity": "Error", "message": ""}]);
+        status
+    }
+
+    /// Returns how many seconds the command waits for a plan that has `first_status` until it passes its checks.
+    async fn seconds_waited(first_status: Value, release: Reason, timeout: Duration) -> u64 {
+        let began = Instant::now();
+        let releases = json!({"metadata": {}, "items": [{
+            "metadata": {"name": "v1.36.3"},
+            "spec": {
+                "version": "v1.36.3",
+                "guestImage": {"disk": {"url": "file:///disk", "sha256": "0".repeat(64)}},
+                "components": {"containerd": "v2.3.7", "etcd": "v3.6.6", "coredns": "v1.13.1"},
+            },
+            "status": status(condition::RELEASE_AVAILABLE, release),
+        }]});
+        let server = tower::service_fn(move |request: Request<Body>| {
+            let passed = status(condition::SUCCEEDED, Reason::PreflightPassed);
+            let plan = json!({
+                "metadata": {"name": "plan"},
+                "spec": {"clusterRef": {"name": "dev"}, "version": "v1.36.3"},
+                "status": if began.elapsed() < CHECKED_AFTER { &first_status } else { &passed },
+            });
+            let body = if request.uri().path().ends_with("/plan") { &plan } else { &releases };
+            std::future::ready(Ok::<_, Infallible>(Response::new(Body::from(body.to_string().into_bytes()))))
+        });
+        let seed = SeedCluster::of_client(Client::new(server, "default"));
+        wait_for_checks(&seed, "plan", began + timeout, &Console::new(false)).await.unwrap();
+        began.elapsed().as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_checks_get_the_whole_timeout() {
+        assert_eq!(seconds_waited(Value::Null, Reason::ReleasePresent, Duration::from_hours(1)).await, 180);
+        assert_eq!(seconds_waited(Value::Null, Reason::ReleasePresent, Duration::from_mins(1)).await, 60);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn missing_release_is_awaited_only_while_it_is_copied() {
+        let timeout = Duration::from_hours(1);
+        assert_eq!(seconds_waited(without_release(), Reason::ReleaseTransferring, timeout).await, 180);
+        assert_eq!(seconds_waited(without_release(), Reason::ReleaseInvalid, timeout).await, 30);
+    }
 }
