@@ -1,6 +1,5 @@
 //! The replacement of the control plane, and its rollback.
 
-use std::fs;
 use std::net::TcpListener;
 use std::thread;
 use std::time::Duration;
@@ -105,13 +104,16 @@ fn etcd_upgrade_waits_for_mirror_pods() {
 #[test]
 fn api_server_manifest_waits_for_removal_of_old_pod() {
     let guest = Guest::upgraded();
-    guest.program("fake/sleep", "exec /bin/sleep 0.1\n");
+    // The kubelet removes the pod while the job sleeps for the fifth time without the manifest.
+    guest.program(
+        "fake/sleep",
+        r#"[ -e "$ROOT/etc/kubernetes/manifests/kube-apiserver.yaml" ] || printf . >>"$ROOT/sleeps"
+if grep -qsF ..... "$ROOT/sleeps"; then rm -rf "$ROOT/var/lib/kubelet/pods/last"; fi
+"#,
+    );
     guest.put("var/lib/kubelet/pods/last/containers/kube-apiserver/log", "");
-    let mut job = Running::start(&guest, UpgradeJob::RollbackControlPlane);
-    until("the manifest was not removed", &mut || !guest.has("etc/kubernetes/manifests/kube-apiserver.yaml"));
-    thread::sleep(Duration::from_millis(500));
-    fs::remove_dir_all(guest.0.path().join("var/lib/kubelet/pods/last")).unwrap();
-    job.ends();
+    guest.succeeds(UpgradeJob::RollbackControlPlane);
+    assert!(guest.read("etc/kubernetes/manifests/kube-apiserver.yaml").contains(":old"));
     assert!(!guest.has("unfinished"), "the manifest was written too early");
 }
 
