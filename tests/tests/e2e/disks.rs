@@ -33,8 +33,10 @@ pub async fn pod_writes_to_raw_disk(ctx: TestContext) {
     wait_until_ready(&ctx, CREATION_TIMEOUT, "NodePool", POOL).await;
     let mut containers = containers(&busybox_image(&child).await, WRITER);
     containers[0]["volumeDevices"] = json!([{"name": "data", "devicePath": "/dev/data"}]);
-    containers[0]["readinessProbe"] =
-        json!({"exec": {"command": ["/usr/bin/busybox", "test", "-e", "/tmp/written"]}, "periodSeconds": 1});
+    containers[0]["readinessProbe"] = json!({
+        "exec": {"command": ["/usr/bin/busybox", "test", "-e", "/tmp/written"]},
+        "periodSeconds": 5, "timeoutSeconds": 30,
+    });
     let pod = json!({
         "kind": "Pod", "metadata": {"name": "writer"},
         "spec": {
