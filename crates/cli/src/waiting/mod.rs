@@ -2,6 +2,7 @@
 
 mod condition_log;
 mod deletion;
+mod grace_period;
 mod polling;
 
 use std::{
@@ -32,6 +33,7 @@ use tokio::time::timeout;
 use self::condition_log::{ConditionLog, Line};
 pub(crate) use self::{
     deletion::{after_deletion, until_deleted},
+    grace_period::GracePeriod,
     polling::until_ready,
 };
 use crate::{

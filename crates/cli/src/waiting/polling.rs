@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use seedbed_crds::conditions::{Reason, condition};
 
-use super::STALLED_GRACE_PERIOD;
+use super::{GracePeriod, STALLED_GRACE_PERIOD};
 use crate::{
     args::Timeout,
     console::Console,
@@ -29,7 +29,7 @@ pub(crate) async fn until_ready<K: Object + HasState>(
     let deadline = timeout.deadline();
     let unfinished = |message: String| Error::Unfinished { object: key.for_kubectl(), message };
     let mut shown = String::new();
-    let mut blocked_since = None;
+    let mut grace_period = GracePeriod::new(STALLED_GRACE_PERIOD);
     loop {
         let found =
             seed.api::<K>().get_opt(name).await.map_err(seed.failed(format!("read {} {name}", key.kind)))?;
@@ -44,8 +44,8 @@ pub(crate) async fn until_ready<K: Object + HasState>(
             ready.map_or("it has no status yet; check that the operator is running", |ready| &ready.message);
         let is_blocked = state.has(condition::STALLED, "True")
             || ready.is_some_and(|ready| ready.reason == Reason::NoHostAvailable.as_str());
-        blocked_since = is_blocked.then(|| blocked_since.unwrap_or_else(Instant::now));
-        if blocked_since.is_some_and(|since| since.elapsed() > STALLED_GRACE_PERIOD) {
+        grace_period.observe(is_blocked);
+        if grace_period.is_over() {
             return Err(unfinished(message.to_owned()));
         }
         if Instant::now() > deadline {

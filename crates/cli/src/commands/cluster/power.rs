@@ -22,6 +22,7 @@ use crate::{
     interrupt, members,
     objects::Key,
     seed_cluster::SeedCluster,
+    waiting::GracePeriod,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -113,7 +114,7 @@ async fn wait(
     let deadline = timeout.deadline();
     let mut shown = String::new();
     let unfinished = |message| Err(Error::Unfinished { object: key.for_kubectl(), message });
-    let mut blocked_since = None;
+    let mut grace_period = GracePeriod::new(MISSING_MOUNT_GRACE_PERIOD);
     loop {
         let requested = cluster.spec.power_state.unwrap_or(ClusterPowerState::Running);
         if requested != wanted {
@@ -127,9 +128,8 @@ async fn wait(
             console.print_step(step, &format!("{}{state}", key.qualified()));
             return Ok(());
         }
-        if wanted != ClusterPowerState::Running || !is_missing_mount(&cluster) {
-            blocked_since = None;
-        } else if blocked_since.get_or_insert_with(Instant::now).elapsed() > MISSING_MOUNT_GRACE_PERIOD {
+        grace_period.observe(wanted == ClusterPowerState::Running && is_missing_mount(&cluster));
+        if grace_period.is_over() {
             return unfinished(format!("{state}. The cluster then wakes by itself"));
         }
         if Instant::now() > deadline {

@@ -26,6 +26,7 @@ use crate::{
     output::itemized,
     releases::{choose, warn_if_untested},
     seed_cluster::SeedCluster,
+    waiting::GracePeriod,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -215,7 +216,7 @@ async fn start(
     console.go_live();
     let deadline = timeout.for_prerequisite().deadline();
     let mut shown = Vec::new();
-    let mut fine_at = Instant::now();
+    let mut grace_period = GracePeriod::new(GRACE_PERIOD);
     loop {
         let cluster: DevCluster = seed.get(&args.name).await?;
         let state = cluster.state();
@@ -255,10 +256,11 @@ async fn start(
             let is_blocked = state.is(condition::STALLED) && !waits_for_transfer(seed, upgrade).await;
             obstacle = is_blocked.then(|| obstacle_of(upgrade, message(&state, condition::STALLED)));
         }
-        match obstacle {
-            Some(obstacle) if fine_at.elapsed() > GRACE_PERIOD => return Err(problem(&cluster, obstacle)),
-            Some(_) => {}
-            None => fine_at = Instant::now(),
+        grace_period.observe(obstacle.is_some());
+        if let Some(obstacle) = obstacle
+            && grace_period.is_over()
+        {
+            return Err(problem(&cluster, obstacle));
         }
         if Instant::now() > deadline {
             return Err(problem(

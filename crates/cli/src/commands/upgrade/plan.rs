@@ -24,6 +24,7 @@ use crate::{
     objects::HasState as _,
     output::{headings, table},
     seed_cluster::SeedCluster,
+    waiting::GracePeriod,
 };
 
 /// After this time without a result, the command says what it waits for.
@@ -94,8 +95,8 @@ async fn wait_for_checks(
     deadline: Instant,
     console: &Console,
 ) -> Result<ClusterUpgrade, Error> {
-    let mut fine_at = Instant::now();
-    let mut explain_at = Some(fine_at + QUIET_TIME);
+    let mut grace_period = GracePeriod::new(GRACE_PERIOD);
+    let mut explain_at = Some(Instant::now() + QUIET_TIME);
     loop {
         let plan: ClusterUpgrade = seed.get(name).await?;
         let state = plan.state();
@@ -105,10 +106,9 @@ async fn wait_for_checks(
             return Ok(plan);
         }
         // The operator writes the first status only after it has asked all nodes, and a busy one can take minutes.
-        if state.condition(condition::SUCCEEDED).is_none() || waits_for_transfer(seed, &plan).await {
-            fine_at = Instant::now();
-        }
-        if fine_at.elapsed() > GRACE_PERIOD || Instant::now() > deadline {
+        let has_status = state.condition(condition::SUCCEEDED).is_some();
+        grace_period.observe(has_status && !waits_for_transfer(seed, &plan).await);
+        if grace_period.is_over() || Instant::now() > deadline {
             return Ok(plan);
         }
         if explain_at.take_if(|time| *time <= Instant::now()).is_some() {
