@@ -38,6 +38,9 @@ release_lease() {
 namespace='labels."io.kubernetes.pod.namespace"' name='labels."io.kubernetes.container.name"'
 # The limits leave the guest time to unmount its disks before it loses its power, after two minutes.
 stop_containers 90 "$namespace!=kube-system"
-# The other pods need DNS and the pod network until they have ended. systemd stops the control plane after that.
+# The other pods need DNS and the pod network until they have ended.
 stop_containers 15 "$namespace==kube-system,$name!=etcd,$name!=kube-apiserver"
 ((SECONDS > 85)) || release_lease || true
+# systemd would stop the API server together with etcd, and wait 90 s for it, because it does not end without etcd. It stores nothing, so it
+# only gets the time to withdraw its address, and not the minute for which it would serve the watches of other nodes.
+stop_containers 5 "$namespace==kube-system,$name==kube-apiserver"

@@ -9,15 +9,17 @@ const NODE: &str = r#"
 bash -c 'trap "" TERM; exec sleep 60' & echo $! >deaf
 bash -c 'trap "sleep 2.5; echo slow ended >>calls; exit" USR1; while sleep 0.1; do :; done' & echo $! >slow
 sleep 60 & echo $! >dns
+bash -c 'trap "" TERM; exec sleep 60' & echo $! >api
 declare -A stored=(
   [deaf]='{"io.kubernetes.pod.terminationGracePeriod":"1"},"StopSignal":""'
   [slow]='{"io.kubernetes.pod.terminationGracePeriod":"30"},"StopSignal":"SIGUSR1"')
 ctr() {
   case $* in
     'containers ls'*'!=kube-system') printf 'deaf\nslow\n' ;;
+    'containers ls'*'==kube-apiserver') echo api ;;
     'containers ls'*) echo dns ;;
     'containers info'*) printf '"io.cri-containerd.container.metadata": {\n"value": "%s"\n}\n' "$(base64 -w0 <<<"${stored[$3]:-}")" ;;
-    'tasks ls') for id in deaf slow dns; do echo "$id $(<$id) RUNNING"; done ;;
+    'tasks ls') for id in deaf slow dns api; do echo "$id $(<$id) RUNNING"; done ;;
     'tasks kill'*) echo "${*: -2}" >>calls && kill -s "${*: -2:1}" "$(<"${*: -1}")" ;;
   esac
 }
@@ -55,7 +57,7 @@ fn only_a_single_control_plane_node_releases_the_lease() {
 fn each_container_gets_its_own_signal_and_grace_period() {
     let calls = calls_of(NODE);
     let mut calls: Vec<_> = calls.lines().collect();
-    assert_eq!(calls.pop(), Some("SIGTERM dns"), "{calls:?}");
+    assert_eq!(calls.split_off(4), ["SIGTERM dns", "SIGTERM api", "SIGKILL api"], "{calls:?}");
     calls.sort_unstable();
     assert_eq!(calls, ["SIGKILL deaf", "SIGTERM deaf", "SIGUSR1 slow", "slow ended"]);
 }
