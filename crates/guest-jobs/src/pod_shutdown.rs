@@ -13,6 +13,14 @@ pub const INSTALL_NAME: &str = "seedbed-install-stop-pods";
 const UNIT: &str = "seedbed-stop-pods.service";
 const SCRIPT: &str = "/etc/seedbed/stop-pods";
 
+/// The file gets a new inode, because a shutdown that has already begun can still be reading the old script.
+const WRITE_IF_CHANGED: &str = r#"if ! printf %s "$text" | cmp -s - "$path"; then
+  mkdir -p "${path%/*}"
+  printf %s "$text" >"$path.new"
+  mv "$path.new" "$path"
+fi
+"#;
+
 pub(crate) fn files() -> Vec<GuestFile> {
     // systemd stops units in the reverse order of their start: the kubelet, the pods, and then what the pods need.
     let unit = format!(
@@ -47,15 +55,12 @@ pub(crate) fn activation() -> String {
     format!("--quiet enable --now {UNIT}")
 }
 
-/// Returns the bash script that adds the unit to a running node of an earlier release.
+/// Returns the bash script that adds the unit to a running node of an earlier release, or updates its files.
 pub fn install_script() -> String {
     let writes = files().into_iter().map(|file| {
         shell::variables(&[("path", &file.path), ("text", &String::from_utf8_lossy(&file.content))])
-            + "mkdir -p \"${path%/*}\"\nprintf %s \"$text\" >\"$path\"\n"
+            + WRITE_IF_CHANGED
     });
     let writes: String = writes.collect();
-    format!(
-        "set -eu\numask 022\nif systemctl --quiet is-active {UNIT}; then exit; fi\n{writes}systemctl {}\n",
-        activation()
-    )
+    format!("set -eu\numask 022\n{writes}systemctl --quiet is-active {UNIT} || systemctl {}\n", activation())
 }

@@ -1,6 +1,6 @@
 //! Installs the unit that stops pods in a temporary directory, and runs its script with a fake `ctr` and real processes.
 
-use std::{fs, process::Command};
+use std::{fs, os::unix::fs::MetadataExt, process::Command};
 
 use seedbed_guest_jobs::pod_shutdown::install_script;
 
@@ -60,4 +60,24 @@ fn each_container_gets_its_own_signal_and_grace_period() {
     assert_eq!(calls.split_off(4), ["SIGTERM dns", "SIGTERM api", "SIGKILL api"], "{calls:?}");
     calls.sort_unstable();
     assert_eq!(calls, ["SIGKILL deaf", "SIGTERM deaf", "SIGUSR1 slow", "slow ended"]);
+}
+
+#[test]
+fn node_of_an_earlier_release_gets_the_current_script() {
+    let root = tempfile::tempdir().unwrap();
+    let path = root.path().join("etc/seedbed/stop-pods");
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(&path, "# an earlier script\n").unwrap();
+    // Its unit is already active.
+    let script = format!(
+        "systemctl() {{ [[ $* = *is-active* ]]; }}\n{}",
+        install_script().replace("path='/", "path='")
+    );
+    let install = || {
+        assert!(Command::new("bash").args(["-c", &script]).current_dir(&root).status().unwrap().success());
+        fs::metadata(&path).unwrap().ino()
+    };
+    let first = install();
+    assert_eq!(fs::read_to_string(&path).unwrap(), include_str!("../../src/stop-pods.sh"));
+    assert_eq!(install(), first, "the current script was replaced");
 }
