@@ -36,5 +36,5 @@ pub use self::{
     },
     objects::{Condition, Objects},
     suite::{Suite, panic_message, repository_root},
-    wait::{TIMEOUT, eventually, eventually_within, poll_until},
+    wait::{POLL_INTERVAL, TIMEOUT, eventually, eventually_within, poll_every, poll_until},
 };

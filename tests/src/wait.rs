@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 /// the machine may be busy with emulated guests.
 pub const TIMEOUT: Duration = Duration::from_mins(2);
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Calls `check` until it succeeds, and returns its result. Panics with the last error after [`TIMEOUT`].
 ///
@@ -30,12 +30,21 @@ pub async fn eventually_within<T>(
 /// Calls `check` until it succeeds or the time is over, and returns its last result.
 pub async fn poll_until<T>(
     timeout: Duration,
+    check: impl AsyncFnMut() -> Result<T, String>,
+) -> Result<T, String> {
+    poll_every(POLL_INTERVAL, timeout, check).await
+}
+
+/// Like [`poll_until`], with another pause between the calls.
+pub async fn poll_every<T>(
+    pause: Duration,
+    timeout: Duration,
     mut check: impl AsyncFnMut() -> Result<T, String>,
 ) -> Result<T, String> {
     let deadline = Instant::now() + timeout;
     loop {
         match check().await {
-            Err(_) if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
+            Err(_) if Instant::now() < deadline => tokio::time::sleep(pause).await,
             result => return result,
         }
     }

@@ -12,7 +12,10 @@ use kube::config::Kubeconfig;
 use seedbed_instance::MachineType;
 pub use seedbed_tests::machine_command;
 use seedbed_tests::objects::{condition, describe_conditions};
-use seedbed_tests::{OPERATOR_LOG_FILTER, Objects, TestContext, poll_until, repository_root, run_command};
+use seedbed_tests::{
+    OPERATOR_LOG_FILTER, Objects, POLL_INTERVAL, TestContext, poll_every, poll_until, repository_root,
+    run_command,
+};
 use serde_json::{Value, json};
 
 /// The cluster in the sample manifest.
@@ -28,6 +31,8 @@ pub const CREATION_TIMEOUT: Duration = Duration::from_mins(30);
 /// The timeout for pods, nodes and objects that only have to start or be deleted. That takes a minute or two, and
 /// several times as long on a busy host.
 pub const CHANGE_TIMEOUT: Duration = Duration::from_mins(25);
+/// Emulated machines use all CPUs, so each request slows down what the case waits for.
+const EMULATED_POLL_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Returns the path of the manifest that users apply.
 pub fn sample_manifest() -> PathBuf {
@@ -76,7 +81,9 @@ pub async fn wait_for<T>(
 ) -> T {
     // The timeouts are for emulated machines. With containers, a failed test should not take as long as all others together.
     let timeout = if ctx.env.has_container_machines() { timeout / 3 } else { timeout };
-    let result = poll_until(timeout, async || {
+    let pause =
+        if ctx.env.machine_type() == MachineType::Emulated { EMULATED_POLL_INTERVAL } else { POLL_INTERVAL };
+    let result = poll_every(pause, timeout, async || {
         print_machine_changes(ctx).await;
         check().await
     })
