@@ -1,7 +1,7 @@
 //! Nodes that a user isolates, halts and kills, and a host that reboots.
 
 use seedbed_tests::objects::{condition, describe_conditions};
-use seedbed_tests::{TestContext, eventually_within, run_command};
+use seedbed_tests::{Objects, TestContext, eventually_within, run_command};
 use serde_json::{Value, json};
 
 use super::addons;
@@ -86,7 +86,20 @@ pub async fn stopped_node_comes_back(ctx: TestContext) {
         if id != second_boot && id.trim() != "-" { Ok(()) } else { Err(format!("the domain's ID is {id}")) }
     })
     .await;
+    wait_for_heartbeat(&ctx).await;
     wait_until_ready(&ctx, CHANGE_TIMEOUT, "DevCluster", CLUSTER).await;
+}
+
+/// Waits until the worker's kubelet renews its lease. The node's condition proves less, because it stays Ready for a while
+/// without a kubelet.
+async fn wait_for_heartbeat(ctx: &TestContext) {
+    let leases = Objects::new(child_cluster(ctx, CLUSTER).await.client, "kube-node-lease");
+    let renewed = async || leases.get("Lease", WORKER).await["spec"]["renewTime"].clone();
+    let before = renewed().await;
+    wait_for(ctx, CHANGE_TIMEOUT, "the worker's kubelet renews its lease", async || {
+        if renewed().await == before { Err(format!("it was last renewed at {before}")) } else { Ok(()) }
+    })
+    .await;
 }
 
 /// Stops everything that runs on the host, as a reboot does, and starts the instance again.
