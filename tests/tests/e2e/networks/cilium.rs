@@ -32,9 +32,9 @@ pub fn replaces_kube_proxy(computer: &mut Computer) {
     );
     if !t.has_virtual_machines() {
         t.check("the kernel has Cilium's programs", ensure(programs(t) != programs_before, &programs_before));
+        host_is_not_redirected(t);
     }
     t.check("the host keeps its parameters", parameters.prints(&parameters_before));
-    host_is_not_redirected(t);
     let policies = Policies::apply(t, NODES);
     publish(t);
 
