@@ -137,7 +137,7 @@ impl Case {
             (None, [Suite::Networks | Suite::Takeover | Suite::Team | Suite::Tutorial, ..]) => 20,
             (None, _) => 9,
         };
-        let slowdown = if machines == Machines::Emulated { 3 } else { 1 };
+        let slowdown = if machines == Machines::Emulated { 8 } else { 1 };
         Duration::from_mins(minutes * slowdown)
     }
 
