@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use seedbed_crds::BuiltInAddon;
 use seedbed_tests::objects::{condition, describe_conditions};
 use seedbed_tests::{Objects, TestContext, run_command};
 use serde_json::json;
@@ -18,6 +19,7 @@ pub async fn load_balancer_volume_and_ingress_work(ctx: TestContext) {
     // It gives the instance a hosts file.
     run_command(&mut make_up(&ctx)).unwrap();
     let child = child_cluster(&ctx, CLUSTER).await;
+    assert_probes_allow_slow_cpus(&child).await;
     let claim = json!({
         "kind": "PersistentVolumeClaim", "metadata": {"name": "www"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}},
@@ -48,6 +50,21 @@ pub async fn load_balancer_volume_and_ingress_work(ctx: TestContext) {
     {
         child.delete(kind, name).await;
         child.wait_until_deleted(Duration::from_mins(5), kind, name).await;
+    }
+}
+
+/// A probe that restarts an add-on again and again on an emulated CPU does no harm on other machines, so only its values show it.
+async fn assert_probes_allow_slow_cpus(child: &Objects) {
+    for addon in BuiltInAddon::DEFAULTS.map(BuiltInAddon::name) {
+        let pods = Objects::new(child.client.clone(), addon).list("Pod", "").await;
+        let containers = pods.iter().flat_map(|pod| pod["spec"]["containers"].as_array().unwrap());
+        let probes: Vec<_> = containers.filter_map(|container| container.get("livenessProbe")).collect();
+        assert!(!probes.is_empty(), "{addon} has no liveness probe");
+        for probe in probes {
+            let number = |field: &str| probe[field].as_u64().unwrap();
+            assert!(number("timeoutSeconds") >= 10, "{addon}: {probe}");
+            assert!(number("periodSeconds") * number("failureThreshold") >= 300, "{addon}: {probe}");
+        }
     }
 }
 
