@@ -188,16 +188,22 @@ pub async fn run_in_guest(
         "arguments": {"path": program, "arg": arguments, "capture-output": true},
     }))?;
     let pid = started["return"]["pid"].clone();
-    poll_until(Duration::from_mins(1), async || {
+    let status = poll_until(Duration::from_mins(1), async || {
         let status = agent_command(json!({"execute": "guest-exec-status", "arguments": {"pid": pid}}))?;
         if status["return"]["exited"] != true {
             return Err("the program is still running".to_owned());
         }
-        let data = status["return"]["out-data"].as_str().unwrap_or_default();
-        let bytes = STANDARD.decode(data).map_err(|error| error.to_string())?;
-        Ok(String::from_utf8_lossy(&bytes).into_owned())
+        Ok(status["return"].clone())
     })
-    .await
+    .await?;
+    let text = |field: &str| {
+        let bytes = STANDARD.decode(status[field].as_str().unwrap_or_default()).unwrap();
+        String::from_utf8_lossy(&bytes).into_owned()
+    };
+    if status["exitcode"] != 0 {
+        return Err(format!("{program} failed: {}{}", text("out-data"), text("err-data")));
+    }
+    Ok(text("out-data"))
 }
 
 pub fn is_container(ctx: &TestContext) -> bool {
