@@ -40,6 +40,7 @@ pub fn page() -> String {
          cluster was created with.\n\n\
          With `Relaxed`, workers join after kubeadm has finished on the control plane node and that node is Ready: on emulated CPUs, a worker\n\
          that joins earlier can make both fail. With `Standard`, workers join as soon as the API server admits them, which is faster.\n\n\
+         With `Relaxed`, the operator also installs all add-ons one at a time, because several runs of Helm overload an emulated API server.\n\n\
          | Component | Setting | Standard | Relaxed | Reason and trade-off |\n| --- | --- | --- | --- | --- |\n",
     );
     for row in RELAXED_SETTINGS {

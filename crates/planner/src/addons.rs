@@ -4,7 +4,7 @@
 //! says what is installed, even after a snapshot was restored.
 
 use ipnet::Ipv4Net;
-use seedbed_crds::{Addon, BuiltInAddon, DevClusterSpec};
+use seedbed_crds::{Addon, BuiltInAddon, DevClusterSpec, TimingProfile};
 use serde_json::{Value, json};
 
 use crate::names::addon_revision;
@@ -176,6 +176,7 @@ pub struct Addons {
     pub desired: Vec<DesiredAddon>,
     /// Those that cannot be installed; see [`oversized`].
     pub oversized: Vec<String>,
+    pub timing: TimingProfile,
     pub observed: AddonObservation,
 }
 
@@ -188,11 +189,20 @@ impl Addons {
             AddonAction::Install(name) if self.oversized.contains(&name) => return None,
             AddonAction::Install(name) => {
                 let addon = self.desired.iter().find(|addon| addon.name == name)?.clone();
+                if addon.is_independent && self.is_busy() {
+                    return None;
+                }
                 AddonChange::Install { addon, sequence }
             }
             AddonAction::Remove(name, namespace) => AddonChange::Remove { name, namespace, sequence },
             AddonAction::DeleteJob(name, revision) => AddonChange::DeleteJob { name, revision },
         })
+    }
+
+    /// On emulated CPUs, several Jobs slow the API server down until Helm's requests time out.
+    fn is_busy(&self) -> bool {
+        self.timing == TimingProfile::Relaxed
+            && self.observed.jobs.iter().any(|job| job.state == ChildJobState::Running)
     }
 }
 

@@ -199,6 +199,22 @@ fn independent_addons_run_side_by_side_and_others_in_order() {
 }
 
 #[test]
+fn relaxed_cluster_installs_independent_addons_one_at_a_time() {
+    let desired = ["a", "b"].map(|name| DesiredAddon { is_independent: true, ..addon(name, "1") });
+    for (timing, first, starts_second) in [
+        (TimingProfile::Standard, ChildJobState::Running, true),
+        (TimingProfile::Relaxed, ChildJobState::Running, false),
+        (TimingProfile::Relaxed, ChildJobState::Complete, true),
+        (TimingProfile::Relaxed, ChildJobState::Failed(String::new()), true),
+    ] {
+        let observed = with_jobs(&[job("a", "1", first)]);
+        let addons = Addons { desired: desired.to_vec(), oversized: Vec::new(), timing, observed };
+        let second = AddonChange::Install { addon: desired[1].clone(), sequence: 1 };
+        assert_eq!(addons.next_change(), starts_second.then_some(second), "{addons:?}");
+    }
+}
+
+#[test]
 fn clone_installs_again_only_what_has_addresses() {
     let revisions = |source: Value, node_cidr: &str| {
         let spec = json!({

@@ -4,7 +4,7 @@ mod status;
 
 use std::time::Duration;
 
-use seedbed_crds::Addon;
+use seedbed_crds::{Addon, TimingProfile};
 use seedbed_pki::{IssuedCertificate, Lifetime};
 use seedbed_planner::addons::{self, AddonChange, AddonJob, AddonObservation, Addons, DesiredAddon};
 use seedbed_planner::names::ingress_domain;
@@ -113,9 +113,11 @@ fn domain(scope: &ClusterScope) -> String {
 pub fn for_planner(scope: &ClusterScope, state: &ObservedAddons) -> Option<Addons> {
     let state = state.as_ref()?.known()?;
     let spec = &scope.cluster.spec;
+    let timing = scope.cluster.status.as_ref().and_then(|status| status.timing_profile);
     Some(Addons {
         desired: desired(scope, state.version),
         oversized: addons::oversized(spec).into_iter().map(|(name, _)| name.to_owned()).collect(),
+        timing: timing.unwrap_or(TimingProfile::Standard),
         observed: AddonObservation {
             jobs: state.jobs.iter().map(|existing| existing.job.clone()).collect(),
             has_certificate: state.has_certificate,
