@@ -40,6 +40,7 @@ fn ready() -> MachineObservation {
             agent: Observed::Known(true),
             attempt: Some(BootstrapAttempt { phase: BootstrapPhase::Succeeded, number: 1 }),
             job: Observed::Known(Job::Succeeded),
+            boot_overdue: None,
             job_overdue: None,
             retry_due: true,
             keys: true,

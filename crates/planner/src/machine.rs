@@ -416,6 +416,9 @@ fn decide_bootstrap(observed: &MachineObservation) -> Decision {
 }
 
 fn start_attempt(observed: &MachineObservation, attempt: i32) -> Decision {
+    if let Some(message) = &observed.bootstrap.boot_overdue {
+        return stalled(Reason::WaitingForGuest, message.clone());
+    }
     if !*known!(observed.bootstrap.agent, Reason::WaitingForGuest) {
         return wait(
             Reason::WaitingForGuest,

@@ -7,7 +7,9 @@ use std::time::Duration;
 use kube::core::object::HasStatus;
 use kube::{Api, Resource};
 use seedbed_crds::conditions::{Reason, condition};
-use seedbed_crds::{ClusterClaim, ClusterPool, ClusterUpgrade, Condition, DevCluster, DevMachine, NodePool};
+use seedbed_crds::{
+    ClusterClaim, ClusterPool, ClusterUpgrade, Condition, DevCluster, DevMachine, NodePool, PowerState,
+};
 use seedbed_planner::conditions::is_summary;
 use seedbed_planner::decision::Wait;
 use serde::Serialize;
@@ -83,6 +85,8 @@ impl ThrottledStatus for DevMachine {
             || old.size.is_some() && old.size != new.size
             || old.settings != new.settings
             || old.images != new.images
+            // The time limit of the next boot would otherwise count from the last one.
+            || old.power_state == Some(PowerState::Running) && new.power_state == Some(PowerState::Off)
             || old.restarted_at != new.restarted_at
             || old.shutdown_started_at != new.shutdown_started_at
             || old.drain_started_at != new.drain_started_at

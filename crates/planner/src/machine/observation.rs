@@ -83,6 +83,8 @@ pub struct BootstrapObservation {
     pub awaits_readdress: bool,
     /// Whether the QEMU guest agent responds.
     pub agent: Observed<bool>,
+    /// A message for the user if the agent of a new machine is still not connected long after its start.
+    pub boot_overdue: Option<String>,
     /// The last attempt to run kubeadm.
     pub attempt: Option<BootstrapAttempt>,
     /// The kubeadm job of the current attempt.

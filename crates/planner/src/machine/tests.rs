@@ -33,6 +33,7 @@ fn new_machine(role: MachineRole) -> MachineObservation {
             agent: Observed::Known(false),
             attempt: None,
             job: Observed::Known(Job::NotStarted),
+            boot_overdue: None,
             job_overdue: None,
             retry_due: true,
             keys: true,

@@ -4,8 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use seedbed_planner::names;
 use seedbed_simulated_apiserver::{Event, Subresource};
-use seedbed_simulation::harness::{VERSION, child_api, create_cluster, environment, is_ready, until};
+use seedbed_simulation::harness::{
+    VERSION, child_api, condition, create_cluster, environment, is_ready, until,
+};
 use seedbed_simulation::objects::cluster;
 use seedbed_simulation::{Call, Environment, Interceptor, Settings};
 use serde_json::json;
@@ -66,6 +69,29 @@ async fn relaxed_worker_joins_after_control_plane_is_ready() {
         joins
     })
     .await;
+    until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn guest_that_does_not_boot_is_reported_until_it_is_restarted() {
+    let env = environment();
+    let _operator = env.start_operator();
+    let stalled = |env: &Environment| condition(env, "DevMachine", "demo-workers-0", "Stalled").0 == "True";
+    env.host().machines.set_agent_unresponsive("default.demo-workers-0", true);
+    create_cluster(&env, 1);
+    until(&env, "the worker is Stalled", async |env| stalled(env)).await;
+    assert!(env.elapsed() >= Duration::from_mins(10), "a slow boot needs no user");
+    until(&env, "the cluster says what to do", async |env| {
+        condition(env, "DevCluster", "demo", "Ready").2.contains("node kill demo-workers-0 -n default")
+    })
+    .await;
+
+    let kill = json!({"metadata": {"annotations": {names::RESTART_ANNOTATION: names::POWER_CUT}}});
+    env.patch("DevMachine", "demo-workers-0", &kill).unwrap();
+    until(&env, "the worker boots again", async |env| env.boot_count() == 3).await;
+    sleep(Duration::from_mins(5)).await;
+    assert!(!stalled(&env), "the second boot gets as much time as the first");
+    env.host().machines.set_agent_unresponsive("default.demo-workers-0", false);
     until(&env, "Ready", async |env| is_ready(env, "DevCluster", "demo")).await;
 }
 

@@ -17,6 +17,7 @@ mod scope;
 mod settings;
 mod specs;
 mod status;
+mod timeouts;
 mod watches;
 
 use std::sync::Arc;

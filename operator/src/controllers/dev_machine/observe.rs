@@ -10,12 +10,12 @@ use seedbed_planner::machine::{
     BootstrapAttempt, BootstrapObservation, CertificatesObservation, ControlPlane, Domain, Drain,
     FinalSnapshot, Job, JoinAfter, JoinObservation, LastControlPlane, MachineDeletion, MachineObservation,
     Network, Node as NodeView, NodeObservation, Outage, Power, PowerObservation, ProvisioningObservation,
-    Restart, Shutdown,
+    Restart,
 };
 use seedbed_planner::{Observed, names};
 
 use super::scope::MachineScope;
-use super::{capacity, cordon, diagnosis, etcd, join, network_plugin, readdress, resize};
+use super::{capacity, cordon, diagnosis, etcd, join, network_plugin, readdress, resize, timeouts};
 use crate::child::{ServingRequest, nodes};
 use crate::hosts::guest_jobs::{JobProgress, job_progress};
 use crate::hosts::releases;
@@ -24,15 +24,6 @@ use crate::reconcile::ControllerContext;
 use crate::resources::component_error::ComponentError;
 use crate::resources::deletion::blocked_by_finalizers;
 use crate::resources::{cluster, machine, worker_version};
-
-/// Delay after a failed attempt, multiplied by the number of attempts.
-const RETRY_DELAY: SignedDuration = SignedDuration::from_secs(10);
-
-/// How long a kubeadm job may run before it needs the user. The job is not stopped: the user's commands may take that long.
-const JOB_TIMEOUT: SignedDuration = SignedDuration::from_mins(45);
-
-/// How long a guest may take to shut down before its power is cut.
-const SHUTDOWN_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 
 /// How long after a restart the node's status can be from before it. The limit matters if the guest's clock is behind.
 const REPORT_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
@@ -200,17 +191,18 @@ pub async fn observe(
             desired: scope.machine.spec.power_state,
             desired_connection: scope.machine.spec.network,
             restart: requested_restart(&scope.machine),
-            shutdown: shutdown(&status, now),
+            shutdown: timeouts::shutdown(&status, now),
             resize: None,
         },
         bootstrap: BootstrapObservation {
             resumes: machine::is_resuming(&scope.machine),
             awaits_readdress: false,
             agent: Observed::NOT_READ,
+            boot_overdue: None,
             attempt,
             job: Observed::NOT_READ,
-            job_overdue: job_overdue(&status, now),
-            retry_due: retry_due(&status, now),
+            job_overdue: timeouts::job_overdue(&status, now),
+            retry_due: timeouts::retry_due(&status, now),
             keys: scope.child.is_some(),
             replacement_version: None,
         },
@@ -353,6 +345,10 @@ async fn observe_running(
         Some(BootstrapAttempt { phase: BootstrapPhase::Other(_), .. }) => {}
         None | Some(BootstrapAttempt { phase: BootstrapPhase::Failed, .. }) => {
             let connected = details.domain.as_ref().and_then(|d| d.agent_connected);
+            // A missed ping says too little: a worker can wait for its control plane for long, on a busy host.
+            if connected == Some(false) && observed.bootstrap.attempt.is_none() {
+                observed.bootstrap.boot_overdue = timeouts::boot_overdue(&scope.machine, now);
+            }
             observed.bootstrap.agent = match connected {
                 Some(false) => Observed::Known(false),
                 _ => match scope.guest.ping().await {
@@ -445,34 +441,6 @@ pub fn requested_restart(machine: &DevMachine) -> Option<Restart> {
     Some(if value == names::POWER_CUT { Restart::PowerCut } else { Restart::Clean })
 }
 
-fn shutdown(status: &seedbed_crds::DevMachineStatus, now: Timestamp) -> Shutdown {
-    match &status.shutdown_started_at {
-        None => Shutdown::NotStarted,
-        Some(started) if now.duration_since(started.0) >= SHUTDOWN_TIMEOUT => Shutdown::Overdue,
-        Some(_) => Shutdown::InProgress,
-    }
-}
-
-fn job_overdue(status: &seedbed_crds::DevMachineStatus, now: Timestamp) -> Option<String> {
-    let attempt = status.bootstrap.as_ref().filter(|b| b.phase == BootstrapPhase::Started)?;
-    (now.duration_since(attempt.started_at.0) >= JOB_TIMEOUT).then(|| {
-        format!(
-            "the kubeadm job has been running since {}, longer than the expected {} min: /var/lib/seedbed/jobs/{}/log in the guest shows where it hangs; correct preKubeadmCommands or postKubeadmCommands, or delete the DevMachine to start again",
-            attempt.started_at.0,
-            JOB_TIMEOUT.as_mins(),
-            attempt.token
-        )
-    })
-}
-
-fn retry_due(status: &seedbed_crds::DevMachineStatus, now: Timestamp) -> bool {
-    status.bootstrap.as_ref().and_then(|b| Some((b.finished_at.as_ref()?, b.attempt))).is_none_or(
-        |(at, attempt)| {
-            now.duration_since(at.0) >= SignedDuration::from_secs(RETRY_DELAY.as_secs() * i64::from(attempt))
-        },
-    )
-}
-
 /// Returns how many of the volumes exist.
 async fn count_volumes(scope: &MachineScope, names: &[String]) -> Observed<usize> {
     let mut count = 0;
@@ -498,7 +466,7 @@ async fn may_join_etcd(scope: &MachineScope, details: &StatusDetails, now: Times
         return false;
     }
     match job_progress(&scope.guest, &started.token).await {
-        Ok(JobProgress::Running) => now.duration_since(started.started_at.0) < JOB_TIMEOUT,
+        Ok(JobProgress::Running) => now.duration_since(started.started_at.0) < timeouts::JOB_TIMEOUT,
         Ok(_) => false,
         Err(_) => scope.drain_period().is_none_or(|(_, end)| now < end),
     }
@@ -564,7 +532,7 @@ pub async fn observe_deletion(
     let has_data = !(cluster_deleting || is_lost || scope.is_fenced());
     let last_control_plane = etcd::replacement(scope, ctx).filter(|_| has_data).map(|replacement| {
         let status = scope.machine.status.as_ref().filter(|_| scope.rest() == Some(Rest::ShutDown));
-        LastControlPlane { replacement, shutdown: status.map(|status| shutdown(status, now)) }
+        LastControlPlane { replacement, shutdown: status.map(|status| timeouts::shutdown(status, now)) }
     });
     let observed = MachineDeletion {
         last_control_plane,
