@@ -271,7 +271,7 @@ async fn shut_down(scope: &MachineScope, domain: &str) -> Result<(), HypervisorE
     }
 }
 
-/// Gives a node of an earlier release the unit that stops its pods. Without it, the shutdown only takes longer.
+/// Installs or updates the unit that stops the pods, for nodes of earlier releases. Without it, the shutdown only takes longer.
 async fn prepare_shutdown(scope: &MachineScope) {
     let install = GuestCommand {
         description: "install the unit that stops the pods".to_owned(),
