@@ -80,7 +80,7 @@ fn functions() -> Vec<Case> {
         [Containers, Emulated] "deletion: leaves nothing on the host or in the seed cluster" tests [Deletion], Sample, ChangedClusters => deletion::leaves_nothing;
         [Emulated] "workers: a rollout survives a libvirtd outage" tests [NodePools], Sample, ChangedClusters => workers::rollout_survives_libvirtd_outage;
         [Containers] "conditions: have the reason of a pod that they wait for" tests [Diagnosis], Sample, ChangedClusters => settings::waiting_pod_gives_its_reason;
-        [Containers] "control plane: three machines respond while their leader has no power" tests [HighAvailability], Sample, ChangedClusters => high_availability::control_plane_survives_its_leader;
+        [Containers, Emulated] "control plane: three machines respond while their leader has no power" tests [HighAvailability], Sample, ChangedClusters => high_availability::control_plane_survives_its_leader;
         [Containers, Emulated] "control plane: three machines survive the failure of one" tests [HighAvailability], Sample, ChangedClusters => high_availability::control_plane_survives_a_failure;
         [Containers] "control plane: etcd is rebuilt after it lost its quorum" tests [HighAvailability], Sample, ChangedClusters => high_availability::lost_quorum_is_recovered;
         [Upgrade] "upgrade: a cluster of the old version is Ready" tests [Upgrades], OldSample, AsFound => upgrades::old_cluster_is_ready;
@@ -134,7 +134,8 @@ fn alone() -> Vec<Case> {
         [Containers] "instances: `up` waits for the sample of a stopped instance" tests [Instances], Nothing => instances::up_waits_for_a_stopped_sample;
         [Containers] "hosts: `down` leaves the computer as `up` found it" tests [Instances], Nothing => host_state::is_the_same_after_down;
         [Containers] "hosts: an unusual computer runs a cluster" tests [Instances], Nothing => unusual_hosts::run_a_cluster;
-        [Networks, Emulated] "Cilium: replaces kube-proxy, through hibernation, a restore and a clone" tests [Hibernation, Cilium], Instance => networks::cilium::replaces_kube_proxy;
+        [Emulated] "Cilium: enforces policies on one node" tests [Cilium], Instance => networks::cilium::works_on_one_node;
+        [Networks] "Cilium: replaces kube-proxy, through hibernation, a restore and a clone" tests [Hibernation, Cilium], Instance => networks::cilium::replaces_kube_proxy;
         [Networks] "Cilium: enforces policies through a rollback and an upgrade" tests [Cilium], Instance => networks::cilium::survives_upgrades;
         [Networks] "Cilium: survives the loss of the node with the API address" tests [HighAvailability, Cilium], Instance => networks::cilium::survives_a_control_plane_node;
         [Networks] "Cilium: your own installation works in a clone, and its failure is named" tests [Clones, Cilium], Instance => networks::own_plugin::is_cloned_and_reported;

@@ -63,6 +63,15 @@ pub fn replaces_kube_proxy(computer: &mut Computer) {
     });
 }
 
+/// Small enough for two emulating CPUs. A virtual machine brings its own kernel, and cgroup v2.
+pub fn works_on_one_node(computer: &mut Computer) {
+    let t = &computer.terminal;
+    t.seedbed("addon load cilium").run();
+    create(t, &json!({"cni": {"type": "Cilium"}}), 0);
+    wait_for_addons(t, "dev");
+    Policies::apply(t, ["dev-cp-0"; 2]);
+}
+
 pub fn survives_upgrades(computer: &mut Computer) {
     let t = &computer.terminal;
     t.seedbed("addon load cilium").run();

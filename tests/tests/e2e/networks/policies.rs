@@ -1,4 +1,4 @@
-//! Three pods and the policies of `policies.yaml`. `db` is on another node than `friend` and `web`.
+//! Three pods and the policies of `policies.yaml`.
 
 use std::net::TcpListener;
 
@@ -10,6 +10,7 @@ use crate::terminal::Terminal;
 pub struct Policies(TcpListener);
 
 impl Policies {
+    /// Runs `db` on the first node and the others on the second, and checks that the policies are enforced.
     pub fn apply(t: &Terminal, [first, second]: [&str; 2]) -> Self {
         for (name, node) in [("db", first), ("friend", second), ("web", second)] {
             deploy(t, "dev", name, node);
