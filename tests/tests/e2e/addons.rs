@@ -13,6 +13,9 @@ use super::environment::{
 };
 use super::workloads::{SERVER, busybox_image, containers, users_kubectl};
 
+/// Emulated machines install the four default add-ons one at a time.
+const INSTALLATION_TIMEOUT: Duration = Duration::from_mins(45);
+
 /// A Service must get an address that this machine reaches, and serve a file from a volume,
 /// also by name over HTTPS.
 pub async fn load_balancer_volume_and_ingress_work(ctx: TestContext) {
@@ -84,7 +87,7 @@ pub async fn manifest_is_installed_and_removed(ctx: TestContext) {
 }
 
 pub async fn wait_for_addons(ctx: &TestContext) {
-    wait_for(ctx, CHANGE_TIMEOUT, "the add-ons are installed", async || {
+    wait_for(ctx, INSTALLATION_TIMEOUT, "the add-ons are installed", async || {
         let cluster = seed_objects(ctx).get("DevCluster", CLUSTER).await;
         match condition(&cluster, "AddonsReady") {
             Some(ready)
