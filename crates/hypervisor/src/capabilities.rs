@@ -28,9 +28,10 @@ impl Capabilities {
             DomainType::Kvm => native,
             // An emulated processor does not speculate, so that the kernel's mitigations would only cost time. Without
             // tsc=reliable, Linux can distrust its counters, and then asks a slow emulated device for the time.
+            // systemd would give up on devices and services after 90 seconds, which a boot on a busy host exceeds.
             DomainType::Qemu => Self {
                 emulates_processors: true,
-                kernel_arguments: " mitigations=off tsc=reliable",
+                kernel_arguments: " mitigations=off tsc=reliable systemd.default_device_timeout_sec=600 systemd.default_timeout_start_sec=600",
                 ..native
             },
             // The disks are loop devices, which support only raw files with short paths.

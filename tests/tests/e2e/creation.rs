@@ -97,6 +97,12 @@ pub async fn nodes_and_dns_are_ready(ctx: TestContext) {
         assert_eq!(condition(node, "Ready").unwrap().status, "True", "{node}");
         let machine = objects.get("DevMachine", node["metadata"]["name"].as_str().unwrap()).await;
         assert_eq!(node["spec"]["providerID"], machine["status"]["providerID"]);
+        if !ctx.env.has_container_machines() {
+            let name = node["metadata"]["name"].as_str().unwrap();
+            let login =
+                run_in_guest(&ctx, name, "/usr/bin/systemctl", &["is-active", "serial-getty@ttyS0"]).await;
+            assert!(login.is_ok(), "the console of {name} has no login prompt: {login:?}");
+        }
         let info = &machine["status"]["node"];
         assert_eq!(info["kubeletVersion"], node["status"]["nodeInfo"]["kubeletVersion"]);
         assert_eq!(info["podCIDR"], node["spec"]["podCIDR"]);

@@ -8,7 +8,7 @@ use seedbed_planner::machine::Shutdown;
 use crate::kube_ext::metadata;
 use crate::resources::conditions::HasConditions;
 
-/// How long a guest may take to start its agent before it needs the user. An emulated one takes about a minute. The operator does
+/// How long a guest may take to start its agent before it needs the user. An emulated one takes one or two minutes. The operator does
 /// not restart the machine, because that would destroy what shows the cause.
 const BOOT_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
