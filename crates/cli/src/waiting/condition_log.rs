@@ -118,7 +118,9 @@ fn describe(key: &Key, condition: &Condition) -> Option<String> {
         _ if reason == "NotObserved" => return None,
         _ => {}
     }
-    let message = if needs_attention(reason) { message.clone() } else { truncate(message) };
+    // The end of such a message says what to do.
+    let needs_user = type_ == condition::STALLED || needs_attention(reason);
+    let message = if needs_user { message.clone() } else { truncate(message) };
     let suffix = if message.is_empty() { String::new() } else { format!(": {message}") };
     Some(if status == "True" { format!("{type_}{suffix}") } else { format!("{reason}{suffix}") })
 }
@@ -165,6 +167,13 @@ mod tests {
             state_with("DevCluster", "AddonsReady", "False", "Hibernated", "the cluster is hibernated");
         let lines = ConditionLog::default().lines_for(&cluster);
         assert!(lines[0].is_milestone && lines[0].is_obstacle, "{lines:?}");
+    }
+
+    #[test]
+    fn advice_for_a_stalled_object_is_not_cut_off() {
+        let message = format!("{}: boot it again", "x".repeat(MAX_MESSAGE_CHARS));
+        let stalled = machine("Stalled", "True", "WaitingForGuest", &message);
+        assert_eq!(texts(&mut log_with_known_objects(), &stalled), [format!("Stalled: {message}")]);
     }
 
     #[test]
