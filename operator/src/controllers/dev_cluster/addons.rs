@@ -4,7 +4,7 @@ mod status;
 
 use std::time::Duration;
 
-use seedbed_crds::{Addon, TimingProfile};
+use seedbed_crds::Addon;
 use seedbed_pki::{IssuedCertificate, Lifetime};
 use seedbed_planner::addons::{self, AddonChange, AddonJob, AddonObservation, Addons, DesiredAddon};
 use seedbed_planner::names::ingress_domain;
@@ -21,7 +21,7 @@ use crate::kube_ext::metadata;
 use crate::reconcile::ControllerContext;
 use crate::render::ClusterConfig;
 use crate::resources::cluster::{has_addons, is_initialized};
-use crate::resources::machine;
+use crate::resources::{machine, timing_profile};
 
 /// The lifetime of the ingress certificate. Apple's systems reject certificates that are valid for more than 825 days; see
 /// <https://support.apple.com/103769>.
@@ -113,11 +113,11 @@ fn domain(scope: &ClusterScope) -> String {
 pub fn for_planner(scope: &ClusterScope, state: &ObservedAddons) -> Option<Addons> {
     let state = state.as_ref()?.known()?;
     let spec = &scope.cluster.spec;
-    let timing = scope.cluster.status.as_ref().and_then(|status| status.timing_profile);
+    let (host, _) = scope.host.as_ref()?;
     Some(Addons {
         desired: desired(scope, state.version),
         oversized: addons::oversized(spec).into_iter().map(|(name, _)| name.to_owned()).collect(),
-        timing: timing.unwrap_or(TimingProfile::Standard),
+        timing: timing_profile::for_cluster(&scope.cluster, host),
         observed: AddonObservation {
             jobs: state.jobs.iter().map(|existing| existing.job.clone()).collect(),
             has_certificate: state.has_certificate,
