@@ -33,6 +33,7 @@ pub enum Program {
     Kubernetes,
     Etcd,
     Containerd,
+    Crictl,
     CoreDns,
     Helm,
     Kustomize,
@@ -77,6 +78,7 @@ impl Program {
             Self::Kubernetes => "kubernetes",
             Self::Etcd => "etcd",
             Self::Containerd => "containerd",
+            Self::Crictl => "crictl",
             Self::CoreDns => "coredns",
             Self::Helm => "helm",
             Self::Kustomize => "kustomize",
@@ -110,6 +112,11 @@ impl Program {
                     &format!("containerd-static-{number}-linux-amd64.tar.gz"),
                 );
                 with_checksum(url, "sha256sum", below("bin/", &CONTAINERD))
+            }
+            Self::Crictl => {
+                let url =
+                    github("kubernetes-sigs/cri-tools", &format!("crictl-{version}-linux-amd64.tar.gz"));
+                with_checksum(url, "sha256", below("", &["crictl"]))
             }
             Self::CoreDns => {
                 let url = github("coredns/coredns", &format!("coredns_{number}_linux_amd64.tgz"));
@@ -148,7 +155,7 @@ impl Program {
             Self::Etcd => Some(&["etcd:etcd,etcdctl,etcdutl"]),
             Self::Helm => Some(&["kubernetes-helm:helm"]),
             Self::Kustomize => Some(&["kustomize:kustomize"]),
-            Self::Containerd | Self::CoreDns | Self::Registry => None,
+            Self::Containerd | Self::Crictl | Self::CoreDns | Self::Registry => None,
         }
     }
 
@@ -178,6 +185,10 @@ impl Program {
             Self::Containerd => {
                 let module = "github.com/containerd/containerd/v2";
                 commands(module, &CONTAINERD, format!("-X {module}/version.Version={version}"))
+            }
+            Self::Crictl => {
+                let module = "sigs.k8s.io/cri-tools";
+                commands(module, &["crictl"], format!("-X {module}/pkg/version.Version={version}"))
             }
             // It has only the plugins that this file imports.
             Self::CoreDns => {

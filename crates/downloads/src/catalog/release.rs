@@ -38,7 +38,7 @@ pub fn release(session: &Session<'_>, version: &str, others: &[&str]) -> Result<
     // The parts that need root start at once, while sudo still remembers the password.
     let debian =
         || Ok((assemble(session, "guest-base", &[&pinned("GUEST_SUITE")?])?, kube_proxy_base(session)?));
-    let containerd = || Program::Containerd.get(session, pinned("CONTAINERD")?);
+    let containerd = || container_runtime(session);
     let ((base, proxy_base), (containerd, own)) =
         session.both(debian, || session.both(containerd, || components(session, version)))?;
     let container_images = |version: &str, parts: &Components| {
@@ -102,6 +102,14 @@ pub fn latest_patch(session: &Session<'_>, minor: &str) -> Result<String> {
 /// Returns the folder with the layer that has the C library and the tools of kube-proxy.
 pub(super) fn kube_proxy_base(session: &Session<'_>) -> Result<PathBuf> {
     assemble(session, "kube-proxy-base", &[&pinned("GUEST_SUITE")?])
+}
+
+/// Returns the folder with containerd and its clients in `bin`.
+fn container_runtime(session: &Session<'_>) -> Result<PathBuf> {
+    let containerd = Program::Containerd.get(session, pinned("CONTAINERD")?)?;
+    let crictl = Program::Crictl.get(session, pinned("CRICTL")?)?;
+    let parts = [Part::same_path(&containerd, "bin"), Part::same_path(&crictl, "bin")];
+    cache::gather(session, "container-runtime", &parts)
 }
 
 fn components(session: &Session<'_>, version: &str) -> Result<Components> {

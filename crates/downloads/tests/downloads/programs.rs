@@ -47,6 +47,10 @@ fn publish_programs(sandbox: &Sandbox) {
         let content = archive::of(&below("bin/", "containerd containerd-stress containerd-shim-runc-v2 ctr"));
         publish(&github("containerd/containerd", &file), content, "NAME.sha256sum", named);
     }
+    for version in [VERSION, pinned("CRICTL").unwrap()] {
+        let file = format!("{version}/crictl-{version}-linux-amd64.tar.gz");
+        publish(&github("kubernetes-sigs/cri-tools", &file), archive::of(&["crictl"]), "NAME.sha256", bare);
+    }
     for version in [VERSION, pinned("ARGOCD_HELM").unwrap()] {
         let content = archive::of(&below("linux-amd64/", "LICENSE helm"));
         publish(&format!("get.helm.sh/helm-{version}-linux-amd64.tar.gz"), content, "NAME.sha256", bare);
@@ -78,6 +82,7 @@ fn programs_come_from_their_official_releases_once() {
         ),
         (Program::Etcd, "etcd etcdctl etcdutl"),
         (Program::Containerd, "containerd containerd-shim-runc-v2 ctr"),
+        (Program::Crictl, "crictl"),
         (Program::CoreDns, "coredns"),
         (Program::Helm, "helm"),
         (Program::Kustomize, "kustomize"),
