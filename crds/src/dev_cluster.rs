@@ -17,6 +17,7 @@ use crate::containerd::Containerd;
 use crate::dev_cluster_rules::{self as rules, HAS_RECORD, NOT_INITIALIZED, same, same_mounts};
 use crate::hibernation::{ClusterPowerState, Hibernation, HibernationStatus};
 use crate::labels::{node_labels, zones};
+use crate::node_names::node_names;
 use crate::settings::ClusterSettings;
 use crate::upgrade_checks::preserve_unknown_fields;
 use crate::volumes::VolumeStatus;
@@ -285,6 +286,12 @@ pub struct ControlPlane {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "zones")]
     pub zones: Vec<String>,
+    /// The names of the nodes. The machine whose name ends with `-0` gets the first one, and so on. A node has the name of
+    /// its machine if the list is too short, or if another node or a local volume still uses the name. Existing nodes
+    /// keep their names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "node_names")]
+    pub node_names: Vec<String>,
     /// Taints of the control plane's nodes. If unset, kubeadm's taint keeps workloads away.
     /// An empty list means no taints.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -305,6 +312,7 @@ impl Default for ControlPlane {
             machine: MachineResources::default(),
             node_labels: BTreeMap::new(),
             zones: Vec::new(),
+            node_names: Vec::new(),
             node_taints: None,
             files: Vec::new(),
         }

@@ -45,6 +45,8 @@ const SPEC_IS_FIXED: &str = "self.spec.clusterRef == oldSelf.spec.clusterRef && 
     validation = Rule::new(SPEC_IS_FIXED).message("only powerState and network in the spec of a DevMachine can be changed: for the other fields, change its NodePool or DevCluster"),
     validation = Rule::new("!has(self.spec.zone) || has(oldSelf.spec.zone)").message("spec.zone of a DevMachine cannot be added: change the zones of its NodePool"),
     validation = Rule::new("!has(oldSelf.spec.zone) || has(self.spec.zone) && self.spec.zone == oldSelf.spec.zone").message("spec.zone of a DevMachine cannot be changed: change the zones of its NodePool"),
+    validation = Rule::new("!has(self.spec.nodeName) || has(oldSelf.spec.nodeName)").message("spec.nodeName of a DevMachine cannot be added: a node cannot be renamed"),
+    validation = Rule::new("!has(oldSelf.spec.nodeName) || has(self.spec.nodeName) && self.spec.nodeName == oldSelf.spec.nodeName").message("spec.nodeName of a DevMachine cannot be changed: a node cannot be renamed"),
     validation = Rule::new("!has(self.spec.source) || has(oldSelf.spec.source)").message("spec.source of a DevMachine cannot be added: create a ClusterRestore"),
     validation = Rule::new("!has(oldSelf.spec.source) || has(self.spec.source) && self.spec.source == oldSelf.spec.source").message("spec.source of a DevMachine cannot be changed: create a ClusterRestore")
 )]
@@ -63,6 +65,11 @@ pub struct DevMachineSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub zone: Option<String>,
+    /// The name of the node, from `nodeNames` of its `NodePool` or the control plane. Absent if the node got the name of
+    /// its machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
+    pub node_name: Option<String>,
     /// The Kubernetes version with which the machine is created.
     #[schemars(length(max = 20), regex(pattern = r"^v1\.[0-9]{1,3}\.[0-9]{1,3}$"))]
     pub version: String,
@@ -88,12 +95,13 @@ pub struct DevMachineSpec {
 }
 
 impl DevMachine {
-    /// Returns the name of the machine's node. It is the machine's own, except in a clone.
+    /// Returns the name of the machine's node. It is the machine's own, except in a clone or with `nodeNames`.
     pub fn node_name(&self) -> &str {
         self.spec
             .source
             .as_ref()
             .map(|source| &source.node_name)
+            .or(self.spec.node_name.as_ref())
             .or(self.metadata.name.as_ref())
             .map_or("", String::as_str)
     }
@@ -328,10 +336,10 @@ mod tests {
         let schema = schemars::schema_for!(DevMachineSpec);
         for field in schema.get("properties").and_then(|fields| fields.as_object()).unwrap().keys() {
             let is_fixed = SPEC_IS_FIXED.contains(&format!("self.spec.{field} == oldSelf.spec.{field}"));
-            // `source` and `zone` have rules of their own.
+            // `source`, `zone` and `nodeName` have rules of their own.
             assert_eq!(
                 is_fixed,
-                !["powerState", "network", "source", "zone"].contains(&field.as_str()),
+                !["powerState", "network", "source", "zone", "nodeName"].contains(&field.as_str()),
                 "{field}"
             );
         }

@@ -34,6 +34,7 @@ mod machine_type;
 mod missing_pool;
 mod mount;
 mod network_access;
+mod node_names;
 mod node_pool;
 mod open_enum;
 mod patterns;

@@ -12,6 +12,7 @@ use crate::common::{
     KubeadmSettings, LocalReference, LocalVolumePolicy, MachineResources, NodeFile, NodeTaint,
 };
 use crate::labels::{node_labels, zones};
+use crate::node_names::node_names;
 
 /// A group of identical workers of one `DevCluster`.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
@@ -70,6 +71,12 @@ pub struct NodePoolSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "zones")]
     pub zones: Vec<String>,
+    /// The names of the nodes. The machine whose name ends with `-0` gets the first one, and so on. A node has the name of
+    /// its machine if the list is too short, or if another node or a local volume still uses the name. Existing nodes
+    /// keep their names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "node_names")]
+    pub node_names: Vec<String>,
     /// Taints with which the nodes register. A change replaces the machines.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]

@@ -29,6 +29,7 @@ pub mod message;
 pub mod mounts;
 pub mod names;
 pub mod node_images;
+pub mod node_names;
 pub mod node_pool;
 mod observed;
 pub mod peers;

@@ -58,6 +58,7 @@ pub fn desired(
         // Changes of these need no upgrade.
         node_labels: _,
         zones: _,
+        node_names: _,
         replicas: _,
         recover_from: _,
         local_volume_policy: _,

@@ -298,6 +298,7 @@ impl Source {
             network: NetworkConnection::default(),
             role: member.spec.role,
             zone: member.spec.zone.clone(),
+            node_name: member.spec.node_name.clone(),
             version: member.spec.version.clone(),
             release_ref: member.spec.release_ref.clone(),
             machine: member.spec.machine.clone(),

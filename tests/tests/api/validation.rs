@@ -67,6 +67,11 @@ fn clusters() -> Vec<InvalidObject> {
             &["spec.ports", "the same hostPort and address"],
         ),
         (
+            "a node name that a machine could get",
+            wrong(json!({"controlPlane": {"nodeNames": ["a-workers-0"]}})),
+            &["nodeNames", "a hyphen and a number"],
+        ),
+        (
             "a host and a selector of hosts",
             wrong(json!({"hostSelector": {}})),
             &["hostRef and hostSelector cannot both be set"],

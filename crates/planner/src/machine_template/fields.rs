@@ -87,6 +87,8 @@ impl<'a> Fields<'a> {
             node_labels: _,
             // A further zone must not replace the machines in the others.
             zones: _,
+            // Existing nodes keep their names.
+            node_names: _,
             // These say which machines exist.
             replicas: _,
             recover_from: _,
@@ -124,6 +126,8 @@ impl<'a> Fields<'a> {
             node_labels: _,
             // A further zone must not replace the machines in the others.
             zones: _,
+            // Existing nodes keep their names.
+            node_names: _,
             // These say which machines exist, and where their disks come from.
             cluster_ref: _,
             source: _,

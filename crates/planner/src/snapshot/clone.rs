@@ -75,6 +75,7 @@ impl CloneOptions {
             local_volume_policy: _,
             node_labels: _,
             zones: _,
+            node_names: _,
             node_taints: _,
             files: _,
         } = control_plane;
@@ -111,6 +112,7 @@ impl CloneOptions {
             replicas: _,
             node_labels: _,
             zones: _,
+            node_names: _,
             node_taints: _,
             kubeadm: _,
             files: _,

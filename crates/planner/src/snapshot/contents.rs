@@ -256,6 +256,7 @@ impl Contents {
             replicas: _,
             node_labels: _,
             zones: _,
+            node_names: _,
             node_taints: _,
             files: _,
             // These say what the operator does with the machines.

@@ -1,4 +1,4 @@
-//! The DNS records of a cluster's network: its host aliases, the former names of its API server, and its peers.
+//! The DNS records of a cluster's network: its host aliases, its named nodes, the former names of its API server, and its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -6,9 +6,10 @@ use std::net::Ipv4Addr;
 use seedbed_crds::DevClusterSpec;
 use seedbed_hypervisor::DnsRecord;
 use seedbed_planner::peers::Link;
-use seedbed_planner::{former_endpoints, ipam};
+use seedbed_planner::{former_endpoints, ipam, names};
 
 use super::scope::ClusterScope;
+use crate::kube_ext::metadata;
 
 const HOST_NAME: &str = "host.seedbed.internal";
 
@@ -21,6 +22,15 @@ pub fn desired(scope: &ClusterScope) -> Option<BTreeSet<DnsRecord>> {
     let mut hosts = BTreeMap::from([(host, BTreeSet::from([HOST_NAME.to_owned()]))]);
     for alias in &scope.cluster.spec.host_aliases {
         hosts.entry(parse(&alias.ip).unwrap_or(host)).or_default().extend(alias.hostnames.iter().cloned());
+    }
+    // DHCP publishes only the names of the machines.
+    let zone = names::dns_zone(&metadata::namespace(&scope.cluster), &metadata::name(&scope.cluster));
+    for machine in &scope.machines {
+        if let Some(node) = &machine.spec.node_name
+            && let Some(allocation) = allocations.machine(&metadata::name(machine), &metadata::uid(machine))
+        {
+            hosts.entry(allocation.ip).or_default().insert(format!("{node}.{zone}"));
+        }
     }
     let former = former_endpoints::usable(&scope.cluster.spec, allocations);
     for name in former.filter(|host| former_endpoints::address(host).is_none()) {

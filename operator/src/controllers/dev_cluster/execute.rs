@@ -12,6 +12,7 @@ use seedbed_planner::allocation::Allocations;
 use seedbed_planner::cluster::Effect;
 use seedbed_planner::control_plane::Change;
 use seedbed_planner::machine_template::{self, Template};
+use seedbed_planner::node_names::NodeNames;
 use seedbed_planner::{names, zones};
 
 use super::addons::ObservedAddons;
@@ -202,12 +203,18 @@ async fn create_control_plane(
         leaving: zones_of(true),
         with_volumes: scope.volumes.known().map(|volumes| volumes.zones.clone()).unwrap_or_default(),
     };
+    let node_names = NodeNames {
+        wanted: &cluster.spec.control_plane.node_names,
+        machines: &scope.machines,
+        volumes: scope.volumes.known(),
+    };
     let spec = DevMachineSpec {
         cluster_ref: LocalReference { name: metadata::name(cluster) },
         pool_ref: None,
         host_ref: host_ref(cluster),
         role: MachineRole::ControlPlane,
         zone: spread.choose(&cluster.spec.control_plane.zones).map(str::to_owned),
+        node_name: node_names.choose(&name, index),
         version: version.to_owned(),
         release_ref: ctx.caches.release_ref(cluster, version),
         source: None,

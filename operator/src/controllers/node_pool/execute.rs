@@ -6,6 +6,7 @@ use seedbed_crds::{
     DesiredPowerState, DevCluster, DevMachine, DevMachineSpec, LocalReference, MachineRole, MachineSize,
     NetworkConnection,
 };
+use seedbed_planner::node_names::NodeNames;
 use seedbed_planner::node_pool::{Effect, PoolPlan};
 use seedbed_planner::{machine_template, names};
 use serde_json::json;
@@ -49,12 +50,18 @@ impl Reconciler {
         let hash = machine_template::worker_hash(&cluster.spec, &pool.spec, &version, template.contents);
         let release = ctx.caches.release_ref(cluster, &version);
         for (position, index) in plan.create.iter().enumerate() {
+            let node_names = NodeNames {
+                wanted: &pool.spec.node_names,
+                machines: &ctx.caches.machines_of_cluster(cluster),
+                volumes: scope.volumes.known(),
+            };
             let spec = DevMachineSpec {
                 cluster_ref: LocalReference { name: metadata::name(cluster) },
                 pool_ref: Some(LocalReference { name: metadata::name(pool) }),
                 host_ref: host_ref(cluster),
                 role: MachineRole::Worker,
                 zone: plan.zones.get(position).cloned(),
+                node_name: node_names.choose(&names::worker(&pool.name_any(), *index), *index),
                 version: version.clone(),
                 release_ref: release.clone(),
                 source: None,

@@ -8,7 +8,7 @@ use seedbed_crds::conditions::{Reason, condition};
 use seedbed_planner::conditions::ReadySummary;
 use seedbed_planner::machine::Outage;
 use seedbed_planner::node_pool::{self, DeletionProgress, PoolMachine, PoolPlan, Rollout};
-use seedbed_planner::{hibernation, local_volumes, names};
+use seedbed_planner::{hibernation, local_volumes, names, node_names};
 
 use super::Reconciler;
 use super::scope::PoolScope;
@@ -122,6 +122,9 @@ fn usable_cluster<'a>(scope: &'a PoolScope, ctx: &ControllerContext) -> Result<&
             "a NodePool cannot be named {}, because its machines would have the same names as the cluster's control plane machines: create it with another name",
             metadata::name(pool)
         );
+        return Err(ReadySummary::Stalled(Reason::NameConflict, message));
+    }
+    if let Some(message) = node_names::conflict(pool, cluster, &ctx.caches.pools_of_cluster(cluster)) {
         return Err(ReadySummary::Stalled(Reason::NameConflict, message));
     }
     let without_host =

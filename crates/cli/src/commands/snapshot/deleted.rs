@@ -111,6 +111,7 @@ fn manifests(contents: &Contents) -> Vec<Value> {
         machine: _,
         node_labels: _,
         zones: _,
+        node_names: _,
         node_taints: _,
         files: _,
     } = control_plane;
@@ -138,6 +139,7 @@ pub(super) fn pool(name: &str, spec: &NodePoolSpec) -> NodePool {
         machine: _,
         node_labels: _,
         zones: _,
+        node_names: _,
         node_taints: _,
         kubeadm: _,
         files: _,
