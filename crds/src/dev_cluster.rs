@@ -58,7 +58,7 @@ use crate::{
     validation = Rule::new("!has(self.spec.hostRef) || !has(oldSelf.spec.hostRef) || !has(oldSelf.status) || !has(oldSelf.status.initialized) || !oldSelf.status.initialized || self.spec.hostRef == oldSelf.spec.hostRef").message("spec.hostRef cannot be changed once the control plane is initialized: machines do not move between hosts"),
     validation = Rule::new(rules::control_plane_disks()).message("the disks of spec.controlPlane cannot be changed once it is initialized, because they hold the cluster's data: for more space, add a NodePool with larger disks, or create another cluster. Do not force this change, because that deletes the cluster"),
     validation = Rule::new(rules::control_plane_settings()).message("only replicas, recoverFrom and localVolumePolicy in spec.controlPlane can be changed until the operator has written status.appliedSettings: try again in a moment"),
-    validation = Rule::new(format!("{} || {NOT_INITIALIZED} || self.spec.network == oldSelf.spec.network", same(&["network.podCIDR", "network.serviceCIDR", "network.nodeCIDR", "network.dnsDomain"]))).message("spec.network cannot be changed once the control plane is initialized, except for peers: nodes, pods and Services already use its addresses and names, and kubeadm cannot change them"),
+    validation = Rule::new(format!("{} || {NOT_INITIALIZED} || self.spec.network == oldSelf.spec.network", same(&["network.podCIDR", "network.serviceCIDR", "network.nodeCIDR", "network.dnsDomain"]))).message("spec.network cannot be changed once the control plane is initialized, except for peers and peerGroup: nodes, pods and Services already use its addresses and names, and kubeadm cannot change them"),
     validation = Rule::new(same_mounts("self")).message("spec.controlPlane.machine.mounts cannot be changed once the control plane is initialized: add a NodePool with the mount"),
     validation = Rule::new(same_mounts("oldSelf")).message("spec.controlPlane.machine.mounts cannot be removed once the control plane is initialized: its machines hold the cluster's data"),
     validation = Rule::new("has(self.spec.controlPlaneEndpoint) == has(oldSelf.spec.controlPlaneEndpoint) && (!has(self.spec.controlPlaneEndpoint) || self.spec.controlPlaneEndpoint == oldSelf.spec.controlPlaneEndpoint)").message("spec.controlPlaneEndpoint cannot be changed: certificates, kubeconfigs and nodes contain it"),
@@ -371,6 +371,11 @@ pub struct Network {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub peers: Vec<Peer>,
+    /// Makes this cluster a peer of all clusters in its namespace that have the same value, as if they listed each other
+    /// in `peers`. Changes apply to the running clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub peer_group: Option<String>,
 }
 
 impl Default for Network {
@@ -381,6 +386,7 @@ impl Default for Network {
             node_cidr: None,
             dns_domain: default_dns_domain(),
             peers: Vec::new(),
+            peer_group: None,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Decides what a cluster reaches of the clusters that it names as its peers.
+//! Decides what a cluster reaches of the clusters that it names as its peers, and of those in its peer group.
 
 use ipnet::Ipv4Net;
 use seedbed_crds::conditions::{Reason, condition};
@@ -24,14 +24,18 @@ pub struct Link {
 /// The peers by their names, each with its link or the reason why it has none.
 pub type Peers = Vec<(String, Result<Link, String>)>;
 
-/// `find` returns the cluster with a namespace and a name.
+/// `find` returns the cluster with a namespace and a name. `grouped` has at least the clusters of the same peer group.
 pub fn decide(
     cluster: &DevCluster,
     host: &HypervisorHost,
+    grouped: &[DevCluster],
     find: impl Fn(&str, &str) -> Option<DevCluster>,
 ) -> Peers {
+    let of_group = grouped.iter().filter(|other| are_in_one_group(cluster, other)).filter_map(key);
+    let unlisted = of_group.filter(|other| cluster.peers().all(|listed| listed != *other));
     let found: Vec<_> = cluster
         .peers()
+        .chain(unlisted)
         .map(|(namespace, name)| (name, check(cluster, find(namespace, name), host)))
         .collect();
     let link = |peer: &DevCluster| {
@@ -60,6 +64,17 @@ pub fn decide(
         .collect()
 }
 
+fn key(cluster: &DevCluster) -> Option<(&str, &str)> {
+    cluster.metadata.namespace.as_deref().zip(cluster.metadata.name.as_deref())
+}
+
+fn are_in_one_group(cluster: &DevCluster, other: &DevCluster) -> bool {
+    cluster.spec.network.peer_group.is_some()
+        && cluster.spec.network.peer_group == other.spec.network.peer_group
+        && cluster.metadata.namespace == other.metadata.namespace
+        && cluster.metadata.name != other.metadata.name
+}
+
 fn check(
     cluster: &DevCluster,
     peer: Option<DevCluster>,
@@ -71,9 +86,10 @@ fn check(
             "host {host_name} does not have the libvirt hook seedbed-peers: install it, and set spec.connectsPeers of the HypervisorHost"
         ));
     }
-    let own = cluster.metadata.namespace.as_deref().zip(cluster.metadata.name.as_deref());
+    let own = key(cluster);
     // One message for both, so that it tells nothing about other namespaces.
-    let peer = peer.filter(|peer| peer.peers().any(|named| Some(named) == own));
+    let peer =
+        peer.filter(|peer| are_in_one_group(cluster, peer) || peer.peers().any(|named| Some(named) == own));
     let peer = peer.ok_or("it does not exist, or its spec.network.peers does not name this cluster")?;
     match peer.assigned_host() {
         _ if peer.metadata.uid == cluster.metadata.uid => {
@@ -138,10 +154,33 @@ mod tests {
             let host = json!({"metadata": {"name": "local"}, "spec": {"nodeAddressRange": "10.64.0.0/16", "connectsPeers": connects}});
             let find =
                 |_: &str, name: &str| all.iter().find(|c| c.metadata.name.as_deref() == Some(name)).cloned();
-            let links = decide(&hub, &from_value(host).unwrap(), find).into_iter().flat_map(|(_, link)| link);
+            let links =
+                decide(&hub, &from_value(host).unwrap(), &[], find).into_iter().flat_map(|(_, link)| link);
             links.map(|link| format!("{} {}", link.uid, link.pods.is_some())).collect::<Vec<_>>()
         };
         assert_eq!(reached(true), ["a true", "b false", "c false", "d false"]);
         assert!(reached(false).is_empty());
+    }
+
+    #[test]
+    fn group_connects_its_members_in_one_namespace() {
+        let member = |name, group: &str, peers| {
+            let mut member = cluster(name, 200, "local", peers);
+            member.spec.network.peer_group = Some(group.to_owned());
+            member
+        };
+        let mut all = [
+            member("a", "one", &["b"]),
+            member("b", "one", &[]),
+            member("c", "one", &[]),
+            member("d", "two", &[]),
+            member("e", "one", &[]),
+        ];
+        all[4].metadata.namespace = Some("other".to_owned());
+        let host = json!({"metadata": {"name": "local"}, "spec": {"nodeAddressRange": "10.64.0.0/16", "connectsPeers": true}});
+        let find =
+            |_: &str, name: &str| all.iter().find(|c| c.metadata.name.as_deref() == Some(name)).cloned();
+        let peers = decide(&all[0], &from_value(host).unwrap(), &all, find);
+        assert_eq!(peers.into_iter().map(|(_, link)| link.unwrap().uid).collect::<Vec<_>>(), ["b", "c"]);
     }
 }

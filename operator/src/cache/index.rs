@@ -86,6 +86,11 @@ pub fn cluster_pool_key(namespace: &str, name: &str) -> String {
     format!("clusterpool/{namespace}/{name}")
 }
 
+/// Returns the key of the clusters in all peer groups. The event of a cluster that leaves its group does not name that group.
+pub fn peer_groups_key(namespace: &str) -> String {
+    format!("peergroups/{namespace}")
+}
+
 pub fn host_key(name: &str) -> String {
     format!("host/{name}")
 }

@@ -9,7 +9,9 @@ pub mod watch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use index::{Index, NO_HOST, cluster_key, cluster_pool_key, host_key, pool_key, release_key};
+use index::{
+    Index, NO_HOST, cluster_key, cluster_pool_key, host_key, peer_groups_key, pool_key, release_key,
+};
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Client, Resource, ResourceExt};
@@ -45,7 +47,13 @@ impl SharedWatches {
             let peers = cluster.peers().map(|(namespace, name)| cluster_key(namespace, name));
             let pool =
                 member::pool(cluster).map(|pool| cluster_pool_key(&metadata::namespace(cluster), pool));
-            peers.chain([host_key(cluster.host().unwrap_or(NO_HOST))]).chain(pool).collect()
+            let group = cluster
+                .spec
+                .network
+                .peer_group
+                .as_ref()
+                .map(|_| peer_groups_key(&metadata::namespace(cluster)));
+            peers.chain([host_key(cluster.host().unwrap_or(NO_HOST))]).chain(pool).chain(group).collect()
         });
         let (pools, watch_pools) = SharedWatch::new(client, |pool: &NodePool| {
             vec![cluster_key(&metadata::namespace(pool), &pool.spec.cluster_ref.name)]
@@ -304,6 +312,11 @@ impl ObjectCaches {
     fn machines_with_key(&self, key: &str) -> impl Iterator<Item = DevMachine> + use<'_> {
         let names = self.machine_index.get(key).into_iter();
         names.filter_map(|(namespace, name)| find(&self.machines, Some(&namespace), &name))
+    }
+
+    pub fn clusters_in_peer_groups(&self, namespace: &str) -> Vec<DevCluster> {
+        let names = self.cluster_index.get(&peer_groups_key(namespace)).into_iter();
+        names.filter_map(|(namespace, name)| self.cluster(&namespace, &name)).collect()
     }
 
     pub fn pools_of_cluster(&self, cluster: &DevCluster) -> Vec<NodePool> {

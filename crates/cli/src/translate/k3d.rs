@@ -60,7 +60,7 @@ pub(super) fn read<'a>(mut file: Fields<'a>, computer: &Computer, counts: NodeCo
     options(file.take("options").fields(), &mut draft);
     host_aliases(&file.take("hostAliases"), &mut draft);
     k3s::add_volumes(&mut draft);
-    file.lose("network", "each cluster has its own network, and cannot join a Docker network: remove it");
+    network(&file.take("network"), &mut draft);
     match file.take("subnet") {
         subnet if subnet.value == "auto" => {
             subnet.note("every cluster gets a free range, and its nodes keep their addresses");
@@ -72,6 +72,17 @@ pub(super) fn read<'a>(mut file: Fields<'a>, computer: &Computer, counts: NodeCo
     }
     file.note("token", "ignored, because nodes join with tokens that the operator creates");
     draft
+}
+
+fn network(item: &Item, draft: &mut Draft) {
+    match item.text().as_deref() {
+        None | Some("") => {}
+        Some("host") => item.lose("nodes cannot share the network of your computer: publish ports instead"),
+        Some(name) => {
+            draft.spec()["network"]["peerGroup"] = name.into();
+            item.note("the cluster reaches the other clusters that name this network, but not the Docker containers in it");
+        }
+    }
 }
 
 fn port<'a>(item: &Item<'a>, draft: &mut Draft<'a>) {

@@ -138,7 +138,7 @@ impl<'a> Template<'a> {
 
 /// Returns the network without its peers, which no machine knows.
 fn ranges(network: &seedbed_crds::Network) -> seedbed_crds::Network {
-    seedbed_crds::Network { peers: Vec::new(), ..network.clone() }
+    seedbed_crds::Network { peers: Vec::new(), peer_group: None, ..network.clone() }
 }
 
 fn hash(template: &Template<'_>) -> String {

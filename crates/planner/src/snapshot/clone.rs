@@ -79,7 +79,7 @@ impl CloneOptions {
             node_taints: _,
             files: _,
         } = control_plane;
-        let Network { node_cidr, peers, pod_cidr: _, service_cidr: _, dns_domain: _ } = network;
+        let Network { node_cidr, peers, peer_group, pod_cidr: _, service_cidr: _, dns_domain: _ } = network;
         *source = Some(ClusterSource { snapshot_ref: LocalReference { name: snapshot.to_owned() } });
         *host_ref = Some(LocalReference { name: contents.host.clone() });
         *host_selector = None;
@@ -90,6 +90,7 @@ impl CloneOptions {
         *recover_from = None;
         ports.clear();
         peers.clear();
+        *peer_group = None;
         *deletion_policy = DeletionPolicy::Delete;
         *final_snapshot = None;
         *expire_after = expire_after.filter(|_| self.keeps_expiry);

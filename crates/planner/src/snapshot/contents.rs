@@ -211,7 +211,7 @@ impl Contents {
     fn differing_field(&self, spec: &DevClusterSpec) -> Option<&'static str> {
         let DevClusterSpec {
             // `mismatch` checks the size of the node CIDR, and no machine knows the peers.
-            network: Network { pod_cidr, service_cidr, dns_domain, node_cidr: _, peers: _ },
+            network: Network { pod_cidr, service_cidr, dns_domain, node_cidr: _, peers: _, peer_group: _ },
             // Helm updates the values on running nodes.
             cni: Cni { type_: cni, values: _ },
             kubeadm,

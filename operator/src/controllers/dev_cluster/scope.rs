@@ -179,13 +179,17 @@ pub async fn load(cluster: DevCluster, ctx: &ControllerContext) -> Result<Cluste
         None => None,
     };
     let find = |namespace: &str, name: &str| ctx.caches.cluster(namespace, name);
+    let grouped = ctx.caches.clusters_in_peer_groups(&metadata::namespace(&cluster));
     let mut scope = ClusterScope {
         upgrade_problems: ctx
             .caches
             .upgrades_of(&metadata::namespace(&cluster), &metadata::name(&cluster))
             .filter_map(|found| Some((metadata::name(&found), upgrade::problem(&found)?)))
             .collect(),
-        peers: host.as_ref().map(|(host, _)| peers::decide(&cluster, host, find)).unwrap_or_default(),
+        peers: host
+            .as_ref()
+            .map(|(host, _)| peers::decide(&cluster, host, &grouped, find))
+            .unwrap_or_default(),
         source,
         missing_approval: waiting.and_then(|waiting| upgrade::missing_approval(&waiting, &cluster)),
         pod_problems,

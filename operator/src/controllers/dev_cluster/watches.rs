@@ -10,7 +10,7 @@ use kube::runtime::reflector::ObjectRef;
 use seedbed_crds::{DevCluster, KubernetesRelease};
 
 use crate::cache::SharedWatches;
-use crate::cache::index::{NO_HOST, cluster_key, host_key};
+use crate::cache::index::{NO_HOST, cluster_key, host_key, peer_groups_key};
 use crate::kube_ext::metadata::object_ref;
 use crate::reconcile::ControllerContext;
 use crate::resources::changes;
@@ -33,10 +33,11 @@ pub fn controller(
             Some(ObjectRef::new(&name).within(&machine.namespace()?))
         }))
         .reconcile_on(watches.clusters.map_changed_to(changes::of_cluster, move |peer| {
-            on_peer
-                .caches
-                .cluster_index
-                .object_refs(&cluster_key(&peer.namespace().unwrap_or_default(), &peer.name_any()))
+            let index = &on_peer.caches.cluster_index;
+            let namespace = peer.namespace().unwrap_or_default();
+            let mut clusters = index.object_refs(&cluster_key(&namespace, &peer.name_any()));
+            clusters.extend(index.object_refs(&peer_groups_key(&namespace)));
+            clusters
         }))
         .reconcile_on(watches.restores.map_changed_to(changes::of_restore, |restore| {
             let name = restore.0.as_ref().ok()?.spec.cluster_ref.name.clone();
