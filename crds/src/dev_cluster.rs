@@ -112,11 +112,11 @@ pub struct DevClusterSpec {
     /// The address ranges and the DNS domain.
     #[serde(default)]
     pub network: Network,
-    /// TCP ports of the cluster that are published on your computer. An instance started with `kubectl seedbed up`
+    /// Ports of the cluster that are published on your computer. An instance started with `kubectl seedbed up`
     /// publishes them automatically; with any other seed cluster, run `kubectl seedbed cluster forward`. Changes apply
     /// immediately.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[x_kube(validation = ("self.all(a, self.exists_one(b, b.hostPort == a.hostPort && (has(b.address) ? b.address : '127.0.0.1') == (has(a.address) ? a.address : '127.0.0.1')))", "two ports have the same hostPort and address"))]
+    #[x_kube(validation = ("self.all(a, self.exists_one(b, b.hostPort == a.hostPort && (has(b.address) ? b.address : '127.0.0.1') == (has(a.address) ? a.address : '127.0.0.1') && (has(b.protocol) && b.protocol == 'UDP') == (has(a.protocol) && a.protocol == 'UDP')))", "two ports have the same hostPort and address"))]
     #[schemars(length(max = 128))]
     pub ports: Vec<PublishedPort>,
     /// Hostnames that nodes and pods can resolve, in addition to `host.seedbed.internal`. Changes apply to the running
@@ -673,7 +673,7 @@ mod tests {
         for (prefix, fields) in [("", control_plane), ("machine.", &control_plane["machine"]["properties"])] {
             for field in fields.as_object().unwrap().keys() {
                 // The fields of the machine are compared one by one, and the others can change.
-                if ["machine", "replicas", "recoverFrom", "localVolumePolicy", "zones"]
+                if ["machine", "replicas", "recoverFrom", "localVolumePolicy", "zones", "nodeNames"]
                     .contains(&field.as_str())
                 {
                     continue;

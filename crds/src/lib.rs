@@ -103,7 +103,7 @@ pub use mount::Mount;
 pub use network_access::{HostAlias, Peer};
 pub use node_pool::{IntOrPercent, NodePool, NodePoolSpec, NodePoolStatus, RolloutStrategy, UpgradeStrategy};
 pub use open_enum::UnknownValue;
-pub use port::{PublishedPort, ServiceReference};
+pub use port::{PortProtocol, PublishedPort, ServiceReference};
 pub use quantity::Quantity;
 pub use settings::{ClusterSettings, SettingsChange};
 pub use upgrade_checks::{

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use kube::KubeSchema;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A port on your computer that is forwarded into a cluster.
@@ -16,6 +17,9 @@ pub struct PublishedPort {
     /// connections, such as a `nodePort` or the `hostPort` of a pod.
     #[schemars(range(min = 1, max = 65535))]
     pub port: i32,
+    /// The protocol of both ports. If unset, `TCP` is used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protocol: Option<PortProtocol>,
     /// The IP address on your computer to listen on. If unset, `127.0.0.1` is used. With `0.0.0.0`, other computers can
     /// reach the port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -27,6 +31,27 @@ pub struct PublishedPort {
     /// does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceReference>,
+}
+
+/// The protocol of a published port.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum PortProtocol {
+    /// Connections are forwarded.
+    #[default]
+    Tcp,
+    /// Datagrams and their replies are forwarded.
+    Udp,
+}
+
+impl PortProtocol {
+    /// Returns the value that Services and pods have for it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Tcp => "TCP",
+            Self::Udp => "UDP",
+        }
+    }
 }
 
 /// A reference to a Service in the child cluster.

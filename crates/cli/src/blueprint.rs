@@ -57,6 +57,14 @@ impl Blueprint {
         self.spec["cni"]["type"] == json!(type_)
     }
 
+    /// Returns what the user has to install before the cluster can become Ready.
+    pub(crate) fn left_to_user(&self) -> Option<&'static str> {
+        if self.has_cni(CniType::None) {
+            return Some("a pod network");
+        }
+        None
+    }
+
     /// Returns the mounts of all machines, each once.
     pub(crate) fn mounts(&self) -> Vec<Mount> {
         let mut all = Vec::new();

@@ -8,6 +8,7 @@ mod commands;
 mod console;
 mod daemons;
 mod error;
+mod free_ports;
 mod interrupt;
 mod members;
 mod notation;

@@ -128,12 +128,13 @@ fn loosens(rule: &Value, old: &Value) -> bool {
         && operands(old, " || ").iter().all(|old| operands(rule, " || ").iter().any(|new| is_kept(old, new)))
 }
 
-/// Returns true if the old rule forbade two items with the same key, and this one only those that are equal in another value too.
+/// Returns true if the old rule forbade two items with the same key, and this one only those that are equal in other values too.
 fn extends_key(rule: &Value, old: &Value) -> bool {
     let [rule, old] = [rule, old]
         .map(|rule| rule.as_str()?.strip_prefix("self.all(a, self.exists_one(b, ")?.strip_suffix("))"));
     let added = rule.zip(old).and_then(|(rule, old)| rule.strip_prefix(old)?.strip_prefix(" && "));
-    added.is_some_and(|added| matches!(operands(added, " == ")[..], [b, a] if b.replace("b.", "a.") == a))
+    let compares = |part: &str| matches!(operands(part, " == ")[..], [b, a] if b.replace("b.", "a.") == a);
+    added.is_some_and(|added| operands(added, " && ").into_iter().all(compares))
 }
 
 /// Returns true if the old rule forbade every change of the spec, and this one only compares some of its fields.

@@ -44,8 +44,8 @@ pub(crate) struct TemplateArgs {
     /// Do not install the default add-ons, only those that you name with --addon.
     #[arg(long)]
     pub(crate) no_default_addons: bool,
-    /// Forward a port or a port range from this computer to a load balancer or node of the cluster, such as 8080:80 (may be
-    /// repeated).
+    /// Forward a port or a port range from this computer to a load balancer or node of the cluster, such as 8080:80 or
+    /// 5353:53/udp (may be repeated). With only one port, the command chooses a free port of this computer.
     #[arg(long = "port", short, alias = "publish", value_name = "[ADDRESS:]HOST_PORT:PORT", value_parser = parse_ports)]
     pub(crate) ports: Vec<Ports>,
     /// Mount a directory from this computer on all nodes, such as `./src:/src` (may be repeated). The directory is created

@@ -11,6 +11,6 @@ pub(crate) use self::{
         absolute, is_read_only, mount, node_path, parse_existing_mount, parse_mount, refuse_as_directory,
         with_home,
     },
-    ports::{Ports, parse_ports},
+    ports::{ANY_PORT, Ports, have_same_host_port, parse_ports, port_entry},
     sizes::{docker_size, parse_cpus, parse_size},
 };

@@ -13,26 +13,21 @@ const MAX_PORTS: usize = 128;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ports(pub(crate) Vec<Value>);
 
-/// Parses `[ADDRESS:]HOST_PORT:PORT[/tcp][@FILTER]`, in which both ports can be ranges.
+/// The `hostPort` of an entry for which the command has yet to choose a free port.
+pub(crate) const ANY_PORT: u16 = 0;
+
+/// Parses `[[ADDRESS:][HOST_PORT]:]PORT[/PROTOCOL][@FILTER]`, in which both ports can be ranges.
 pub(crate) fn parse_ports(text: &str) -> Result<Ports, String> {
     const EXPECTED: &str =
-        "expected two TCP ports and an optional IP address, such as 8080:80 or 0.0.0.0:8080:80";
+        "expected ports and an optional IP address, such as 8080:80, 0.0.0.0:8080:80 or 5353:53/udp";
     // A port leads to whichever load balancer or node has it.
     let (text, _) = NodeFilter::split(text);
     let (text, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-    match protocol.to_ascii_lowercase().as_str() {
-        "tcp" => {}
-        "udp" | "sctp" => return Err("only TCP ports can be published: connect directly to the address of the node or load balancer, which this computer can reach".to_owned()),
-        _ => return Err(EXPECTED.to_owned()),
-    }
     let mut fields = text.rsplitn(3, ':');
-    let last = fields.next().unwrap_or_default();
-    let ports = range(last).ok_or(EXPECTED)?;
+    let ports = fields.next().and_then(range).ok_or(EXPECTED)?;
     let host_ports = match fields.next() {
-        None | Some("" | "0") => {
-            return Err(format!("random ports are not supported: specify both ports, as in {last}:{last}"));
-        }
-        Some(text) => range(text).ok_or(EXPECTED)?,
+        None | Some("" | "0") => vec![ANY_PORT; ports.len()],
+        Some(text) => range(text).ok_or(EXPECTED)?.collect(),
     };
     if ports.len() != host_ports.len() || ports.len() > MAX_PORTS {
         return Err(format!(
@@ -42,11 +37,33 @@ pub(crate) fn parse_ports(text: &str) -> Result<Ports, String> {
     let address = fields.next().filter(|address| !address.is_empty());
     let address = address.map(|address| address.trim_matches(['[', ']']).parse::<IpAddr>());
     let address = address.transpose().map_err(|_| EXPECTED)?;
-    let entries = host_ports.zip(ports).map(|(host_port, port)| match address {
-        Some(address) => json!({"hostPort": host_port, "port": port, "address": address}),
-        None => json!({"hostPort": host_port, "port": port}),
-    });
-    Ok(Ports(entries.collect()))
+    let mut entries = Vec::new();
+    for (host_port, port) in host_ports.into_iter().zip(ports) {
+        let mut entry = port_entry(host_port, port, protocol)?;
+        if let Some(address) = address {
+            entry["address"] = json!(address);
+        }
+        entries.push(entry);
+    }
+    Ok(Ports(entries))
+}
+
+/// Returns an entry of `spec.ports`. It has a protocol only if that is not the default.
+pub(crate) fn port_entry(host_port: u16, port: u16, protocol: &str) -> Result<Value, &'static str> {
+    match protocol.to_ascii_uppercase().as_str() {
+        "TCP" => Ok(json!({"hostPort": host_port, "port": port})),
+        "UDP" => Ok(json!({"hostPort": host_port, "port": port, "protocol": "UDP"})),
+        _ => Err(
+            "only TCP and UDP ports can be published: connect directly to the address of the node or load balancer, which this computer can reach",
+        ),
+    }
+}
+
+/// Returns true if two entries ask for the same port of this computer, on whichever addresses.
+pub(crate) fn have_same_host_port(one: &Value, other: &Value) -> bool {
+    one["hostPort"] != ANY_PORT
+        && one["hostPort"] == other["hostPort"]
+        && one["protocol"] == other["protocol"]
 }
 
 fn range(text: &str) -> Option<RangeInclusive<u16>> {
@@ -67,16 +84,20 @@ mod tests {
             assert_eq!(parsed(text), json!([{"hostPort": 8080, "port": 80}]), "{text}");
         }
         assert_eq!(parsed("[::1]:1:2/tcp"), json!([{"address": "::1", "hostPort": 1, "port": 2}]));
+        for text in ["53/udp", "0:53/UDP", "::53/udp"] {
+            assert_eq!(
+                parsed(text),
+                json!([{"hostPort": ANY_PORT, "port": 53, "protocol": "UDP"}]),
+                "{text}"
+            );
+        }
         assert_eq!(parsed("1-2:5-6"), json!([{"hostPort": 1, "port": 5}, {"hostPort": 2, "port": 6}]));
     }
 
     #[test]
     fn error_names_the_form_that_works() {
         for (wrong, expected) in [
-            ("80", "as in 80:80"),
-            ("0:80", "as in 80:80"),
-            ("127.0.0.1::80", "as in 80:80"),
-            ("53:53/udp", "only TCP"),
+            ("53:53/sctp", "only TCP and UDP"),
             ("1-9:80", "same length"),
             ("30000-32767:30000-32767", "at most 128"),
             ("70000:80", "8080:80"),

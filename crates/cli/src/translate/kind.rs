@@ -20,7 +20,7 @@ use super::{
     ports,
     source::{Fields, Item},
 };
-use crate::notation::node_path;
+use crate::notation::{node_path, port_entry};
 
 pub(super) fn read<'a>(mut file: Fields<'a>, computer: &Computer) -> Draft<'a> {
     let list = file.take("nodes");
@@ -174,17 +174,12 @@ fn patches<'a>(fields: &mut Fields<'a>, node: Option<usize>, draft: &mut Draft<'
 /// Returns the port on the node.
 fn port<'a>(item: &Item<'a>, draft: &mut Draft<'a>) -> Option<u16> {
     let mut fields = item.fields();
-    let [host_port, port] =
-        ["hostPort", "containerPort"].map(|name| fields.take(name).number().filter(|number| *number != 0));
+    let host_port = ports::host_port(&fields.take("hostPort"));
+    let port = fields.take("containerPort").number().filter(|number| *number != 0);
     let [address, protocol] =
         ["listenAddress", "protocol"].map(|name| fields.take(name).text().filter(|text| !text.is_empty()));
-    let (host_port, port) =
-        item.check(if protocol.is_some_and(|name| !name.eq_ignore_ascii_case("TCP")) {
-            Err("only TCP ports can be published: connect directly to the address of the node, which this computer can reach")
-        } else {
-            host_port.zip(port).ok_or("expected hostPort and containerPort: random ports are not supported")
-        })?;
-    let mut entry = json!({"hostPort": host_port, "port": port});
+    let port = item.check(port.ok_or("expected a containerPort"))?;
+    let mut entry = item.check(port_entry(host_port?, port, protocol.as_deref().unwrap_or("TCP")))?;
     match address {
         Some(address) => entry["address"] = address.into(),
         None => draft.ports_on_loopback.push((entry.clone(), item.clone())),

@@ -5,7 +5,10 @@ use std::net::IpAddr;
 use serde_json::{Value, json};
 
 use super::{draft::Draft, source::Item};
-use crate::blueprint::push;
+use crate::{
+    blueprint::push,
+    notation::{ANY_PORT, have_same_host_port},
+};
 
 pub(super) fn add(port: Value, origin: &Item, draft: &mut Draft) {
     let address_of = |port: &Value| port["address"].as_str().unwrap_or("127.0.0.1").parse::<IpAddr>();
@@ -13,8 +16,7 @@ pub(super) fn add(port: Value, origin: &Item, draft: &mut Draft) {
         return origin.lose(format!("invalid address {}: expected an IP address", port["address"]));
     };
     let ports = &mut draft.spec()["ports"];
-    for other in
-        ports.as_array_mut().into_iter().flatten().filter(|other| other["hostPort"] == port["hostPort"])
+    for other in ports.as_array_mut().into_iter().flatten().filter(|other| have_same_host_port(other, &port))
     {
         let Ok(taken) = address_of(other) else { continue };
         let has_same_target = other["port"] == port["port"];
@@ -35,21 +37,22 @@ pub(super) fn add(port: Value, origin: &Item, draft: &mut Draft) {
     push(ports, port);
 }
 
+/// Reads a port of this computer, which a file can leave open.
+pub(super) fn host_port(item: &Item) -> Option<u16> {
+    let is_open = item.text().is_none_or(|text| ["", "0", "-1", "random"].contains(&text.as_str()));
+    if is_open { Some(ANY_PORT) } else { item.number() }
+}
+
 pub(super) fn publish_api_server(address: &Item, port: &Item, draft: &mut Draft) {
     const OWN_ADDRESS: &str = "the API server has its own address, which is in the kubeconfig";
     let address_text = address.text().filter(|text| !["", "127.0.0.1"].contains(&text.as_str()));
-    let is_random = port.text().is_none_or(|text| ["", "0", "-1", "random"].contains(&text.as_str()));
-    let Some(number) = (!is_random).then(|| port.number()).flatten() else {
-        if address_text.is_some() {
-            address.lose(format!("{OWN_ADDRESS}: to publish it here too, set its port"));
-        } else if address.is_set() {
-            address.note(format!("ignored, because {OWN_ADDRESS}"));
-        }
-        if is_random && port.is_set() {
-            port.note(format!("no random port is published, because {OWN_ADDRESS}"));
+    let Some(number) = host_port(port) else { return };
+    if number == ANY_PORT && address_text.is_none() {
+        for item in [address, port].into_iter().filter(|item| item.is_set()) {
+            item.note(format!("ignored, because {OWN_ADDRESS}"));
         }
         return;
-    };
+    }
     let mut entry = json!({"hostPort": number, "port": 6443});
     for name in ["localhost", "127.0.0.1"] {
         draft.add_name_of_api_server(name);

@@ -2,6 +2,7 @@
 
 mod audit_log;
 mod create;
+pub(super) mod creation;
 mod delete;
 mod describe;
 mod power;

@@ -14,6 +14,7 @@ use crate::{
     blueprint::{Blueprint, push},
     console::Console,
     error::Error,
+    notation::have_same_host_port,
     releases::{Wanted, version_of_image},
     translate::{Computer, MAX_BYTES, NodeCounts, follow_mounts, is_of_k3s, translate},
 };
@@ -137,7 +138,7 @@ fn apply_flags(mut blueprint: Blueprint, args: &TemplateArgs) -> Result<Blueprin
         }
     }
     let ports = || args.ports.iter().flat_map(|ports| &ports.0);
-    retain(spec, "ports", |other| ports().all(|port| port["hostPort"] != other["hostPort"]));
+    retain(spec, "ports", |other| ports().all(|port| !have_same_host_port(port, other)));
     ports().for_each(|port| push(&mut spec["ports"], port.clone()));
     if let Some(count) = args.control_planes {
         spec["controlPlane"]["replicas"] = count.into();

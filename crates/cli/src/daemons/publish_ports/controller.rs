@@ -11,7 +11,7 @@ use seedbed_crds::{DevCluster, DevMachine, MachineAddressType, MachineRole, Powe
 use super::{
     listeners::{Claim, Listeners},
     observe,
-    report::Report,
+    report::{Report, label},
     targets::{Target, request},
 };
 use crate::{daemons::changes::Changes, error::Error, objects::Key, seed_cluster::SeedCluster};
@@ -66,7 +66,7 @@ impl Ports {
                     report.targets.get(&request(port)).or(port.service.is_none().then_some(&Target::Nodes));
                 let addresses = target.map(|target| target.addresses(number, network, &nodes));
                 if let Err(problem) = self.listeners.publish(&claim, addresses.unwrap_or_default()) {
-                    report.problems.insert(claim.address.to_string(), problem);
+                    report.problems.insert(label(claim.address, port), problem);
                 }
             }
         }
@@ -76,11 +76,13 @@ impl Ports {
 
 /// Returns each address of the cluster with its first entry. The schema does not know that an IPv6 address has several spellings.
 fn claims(cluster: &DevCluster) -> Vec<(Claim, &PublishedPort)> {
-    let all: Vec<_> = cluster.spec.ports.iter().filter_map(PublishedPort::listen_address).collect();
     let mut seen = BTreeSet::new();
     let claims = cluster.spec.ports.iter().filter_map(|port| {
-        let address = port.listen_address().filter(|address| seen.insert(*address))?;
-        Some((Claim::new(Key::of(cluster), address, &all), port))
+        let protocol = port.protocol.unwrap_or_default();
+        let address = port.listen_address().filter(|address| seen.insert((protocol, *address)))?;
+        let alike = cluster.spec.ports.iter().filter(|other| other.protocol.unwrap_or_default() == protocol);
+        let all: Vec<_> = alike.filter_map(PublishedPort::listen_address).collect();
+        Some((Claim::new(Key::of(cluster), protocol, address, &all), port))
     });
     claims.collect()
 }

@@ -2,35 +2,39 @@
 
 use std::{collections::BTreeMap, io, net::SocketAddr, time::Duration};
 
+use seedbed_crds::PortProtocol;
 use seedbed_instance::forwarder;
-use socket2::SockRef;
+use socket2::{Domain, Socket, Type};
 use tokio::{
-    net::{TcpListener, TcpSocket},
+    net::{TcpListener, UdpSocket},
     sync::watch,
     task::JoinSet,
 };
 
+use super::datagrams;
 use crate::objects::Key;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-const BACKLOG: u32 = 1024;
+const BACKLOG: i32 = 1024;
 
 /// An address that a cluster asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Claim {
     cluster: Key,
     pub(super) address: SocketAddr,
+    protocol: PortProtocol,
     /// Whether `::` leaves IPv4 to another entry of the cluster.
     is_ipv6_only: bool,
 }
 
 impl Claim {
-    /// `all` are the addresses of all entries of the cluster.
-    pub(super) fn new(cluster: Key, address: SocketAddr, all: &[SocketAddr]) -> Self {
+    /// `all` are the addresses of the cluster's entries with this protocol.
+    pub(super) fn new(cluster: Key, protocol: PortProtocol, address: SocketAddr, all: &[SocketAddr]) -> Self {
         let has_ipv4 = all.iter().any(|other| other.is_ipv4() && other.port() == address.port());
         Self {
             cluster,
             address,
+            protocol,
             is_ipv6_only: has_ipv4 && address.is_ipv6() && address.ip().is_unspecified(),
         }
     }
@@ -41,20 +45,43 @@ impl Claim {
             || self.address.port() == other.port() && self.address.ip().is_unspecified() && has_family
     }
 
-    fn bind(&self) -> io::Result<TcpListener> {
-        let socket = if self.address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    fn bind(&self, type_: Type) -> io::Result<Socket> {
+        let socket = Socket::new(Domain::for_address(self.address), type_.nonblocking(), None)?;
         if self.is_ipv6_only {
-            SockRef::from(&socket).set_only_v6(true)?;
+            socket.set_only_v6(true)?;
         }
-        socket.set_reuseaddr(true)?;
-        socket.bind(self.address)?;
-        socket.listen(BACKLOG)
+        // For UDP, the option would let two processes have the same port.
+        socket.set_reuse_address(type_ == Type::STREAM)?;
+        socket.bind(&self.address.into())?;
+        Ok(socket)
+    }
+
+    /// Opens the port, and returns the task that forwards its traffic.
+    fn serve(&self, targets: watch::Receiver<Vec<SocketAddr>>) -> io::Result<JoinSet<()>> {
+        let mut task = JoinSet::new();
+        match self.protocol {
+            PortProtocol::Tcp => {
+                let socket = self.bind(Type::STREAM)?;
+                socket.listen(BACKLOG)?;
+                let listener = TcpListener::from_std(socket.into())?;
+                task.spawn(forwarder::serve(
+                    listener,
+                    CONNECT_TIMEOUT,
+                    move || targets.borrow().clone(),
+                    drop,
+                ));
+            }
+            PortProtocol::Udp => {
+                task.spawn(datagrams::serve(UdpSocket::from_std(self.bind(Type::DGRAM)?.into())?, targets));
+            }
+        }
+        Ok(task)
     }
 }
 
 /// The ports on which this process listens.
 #[derive(Default)]
-pub(super) struct Listeners(BTreeMap<SocketAddr, Listener>);
+pub(super) struct Listeners(BTreeMap<(PortProtocol, SocketAddr), Listener>);
 
 struct Listener {
     claim: Claim,
@@ -72,25 +99,25 @@ impl Listeners {
 
     /// Listens on the address, and sends new connections to these targets. The error says why that is not possible.
     pub(super) fn publish(&mut self, claim: &Claim, targets: Vec<SocketAddr>) -> Result<(), String> {
-        if let Some(own) = self.0.get(&claim.address).filter(|listener| listener.claim == *claim) {
+        let key = (claim.protocol, claim.address);
+        if let Some(own) = self.0.get(&key).filter(|listener| listener.claim == *claim) {
             own.targets.send_replace(targets);
             return Ok(());
         }
-        let mut others = self.0.values().map(|listener| &listener.claim);
+        let mut others =
+            self.0.values().map(|listener| &listener.claim).filter(|other| other.protocol == claim.protocol);
         if let Some(other) = others.find(|other| other.covers(claim.address) || claim.covers(other.address)) {
             let cluster = other.cluster.qualified();
             return Err(format!("cluster {cluster} already uses {}: choose another hostPort", other.address));
         }
-        let socket = claim.bind().map_err(|error| match error.kind() {
+        let (targets, receiver) = watch::channel(targets);
+        let task = claim.serve(receiver).map_err(|error| match error.kind() {
             io::ErrorKind::AddrInUse => {
                 "another process is using the port: stop that process, or choose another hostPort".to_owned()
             }
             _ => format!("{error}: choose another address or hostPort"),
         })?;
-        let (targets, receiver) = watch::channel(targets);
-        let mut task = JoinSet::new();
-        task.spawn(forwarder::serve(socket, CONNECT_TIMEOUT, move || receiver.borrow().clone(), drop));
-        self.0.insert(claim.address, Listener { claim: claim.clone(), targets, task });
+        self.0.insert(key, Listener { claim: claim.clone(), targets, task });
         Ok(())
     }
 }
@@ -110,7 +137,7 @@ mod tests {
     }
 
     fn claim(cluster: &str, address: SocketAddr, all: &[SocketAddr]) -> Claim {
-        Claim::new(Key::new::<DevCluster>("default", cluster), address, all)
+        Claim::new(Key::new::<DevCluster>("default", cluster), PortProtocol::Tcp, address, all)
     }
 
     /// Starts a server that answers with this text.

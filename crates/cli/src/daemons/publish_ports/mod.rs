@@ -2,6 +2,7 @@
 //! this computer to them.
 
 mod controller;
+mod datagrams;
 mod listeners;
 mod observe;
 mod report;

@@ -36,16 +36,16 @@ pub(super) async fn targets(
     for port in ports {
         let key = request(port);
         if let Some(service) = &port.service {
-            found.insert(key, targets::named(&service.qualified(), port.port, &services));
+            found.insert(key, targets::named(&service.qualified(), port.into(), &services));
             continue;
         }
         let earlier = [recorded.get(&key).map(String::as_str), before.get(&key).and_then(Target::holder)];
         let earlier: Vec<_> = earlier.into_iter().flatten().collect();
-        let mut target = targets::unnamed(port.port, &earlier, &services, &[]);
+        let mut target = targets::unnamed(port.into(), &earlier, &services, &[]);
         // Only a Service that is about to take the port is worth a list of all pods.
         if target.holder().is_some_and(|holder| earlier.first() != Some(&holder)) {
             let pods = answer(Api::<Pod>::all(child.clone()).list(&ListParams::default())).await?;
-            target = targets::unnamed(port.port, &earlier, &services, &pods.items);
+            target = targets::unnamed(port.into(), &earlier, &services, &pods.items);
         }
         holders.extend(target.holder().map(|holder| (key.clone(), holder.to_owned())));
         found.insert(key, target);

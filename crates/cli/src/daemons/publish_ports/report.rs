@@ -1,12 +1,15 @@
 //! The state of a cluster's ports, as annotations of the cluster and as lines for the user.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+};
 
 use kube::{
     Api, ResourceExt as _,
     api::{Patch, PatchParams},
 };
-use seedbed_crds::{DevCluster, PublishedPort};
+use seedbed_crds::{DevCluster, PortProtocol, PublishedPort};
 use serde_json::json;
 
 use super::targets::{Target, Targets, request};
@@ -53,7 +56,7 @@ impl Report {
     pub(super) fn lines(&self, ports: &[PublishedPort], condition: &str) -> Vec<String> {
         let mut seen = BTreeSet::new();
         let lines = ports.iter().filter_map(|port| {
-            let address = port.listen_address()?.to_string();
+            let address = label(port.listen_address()?, port);
             if !seen.insert(address.clone()) {
                 return Some(format!("{address} is in spec.ports twice: remove the second entry"));
             }
@@ -72,6 +75,14 @@ impl Report {
             Some(format!("{address} forwards to port {}{owner}{condition}", port.port))
         });
         lines.collect()
+    }
+}
+
+/// Names a port of this computer, such as `127.0.0.1:80` or `127.0.0.1:53/udp`.
+pub(super) fn label(address: SocketAddr, port: &PublishedPort) -> String {
+    match port.protocol.unwrap_or_default() {
+        PortProtocol::Tcp => address.to_string(),
+        PortProtocol::Udp => format!("{address}/udp"),
     }
 }
 

@@ -8,7 +8,7 @@ use std::{
 use ipnet::Ipv4Net;
 use k8s_openapi::api::core::v1::{Pod, Service, ServicePort};
 use kube::ResourceExt as _;
-use seedbed_crds::PublishedPort;
+use seedbed_crds::{PortProtocol, PublishedPort};
 use serde::{Deserialize, Serialize};
 
 /// The holder of a port that pods have as their `hostPort`. Any other holder is a Service, as `NAMESPACE/NAME`.
@@ -60,21 +60,47 @@ impl Target {
     }
 }
 
-/// Returns what an entry asks of the cluster, such as `80` or `default/web:80`.
+/// A port in the cluster.
+#[derive(Clone, Copy)]
+pub(super) struct Port {
+    number: i32,
+    protocol: PortProtocol,
+}
+
+impl From<&PublishedPort> for Port {
+    fn from(port: &PublishedPort) -> Self {
+        Self { number: port.port, protocol: port.protocol.unwrap_or_default() }
+    }
+}
+
+impl Port {
+    fn has_protocol(self, protocol: Option<&str>) -> bool {
+        protocol.unwrap_or("TCP") == self.protocol.as_str()
+    }
+}
+
+/// Returns what an entry asks of the cluster, such as `80`, `53-udp` or `default/web:80`. Without a Service, it is a key of a `ConfigMap`.
 pub(super) fn request(port: &PublishedPort) -> String {
+    let suffix = if port.protocol == Some(PortProtocol::Udp) { "-udp" } else { "" };
     match &port.service {
-        Some(service) => format!("{}:{}", service.qualified(), port.port),
-        None => port.port.to_string(),
+        Some(service) => format!("{}:{}{suffix}", service.qualified(), port.port),
+        None => format!("{}{suffix}", port.port),
     }
 }
 
 /// Returns the target of an entry that names its Service.
-pub(super) fn named(name: &str, port: i32, services: &[Service]) -> Target {
+pub(super) fn named(name: &str, port: Port, services: &[Service]) -> Target {
     let Some(service) = services.iter().find(|service| qualified(service) == name) else {
         return Target::Unusable(format!("Service {name} does not exist: create it, or change spec.ports"));
     };
-    if tcp_ports(service).all(|found| found.port != port && found.node_port != Some(port)) {
-        return Target::Unusable(format!("Service {name} has no TCP port {port}: name one of its ports"));
+    if ports_like(service, port)
+        .all(|found| found.port != port.number && found.node_port != Some(port.number))
+    {
+        return Target::Unusable(format!(
+            "Service {name} has no {} port {}: name one of its ports",
+            port.protocol.as_str(),
+            port.number
+        ));
     }
     match way_to(service, port, |_| true) {
         Some(Target::Service { address: None, node_port: None, .. }) | None => Target::Unusable(format!(
@@ -86,7 +112,7 @@ pub(super) fn named(name: &str, port: i32, services: &[Service]) -> Target {
 
 /// Returns the target of an entry without a Service: the first of the earlier `holders` that still has the port, or else the oldest
 /// Service or pod that has it.
-pub(super) fn unnamed(port: i32, holders: &[&str], services: &[Service], pods: &[Pod]) -> Target {
+pub(super) fn unnamed(port: Port, holders: &[&str], services: &[Service], pods: &[Pod]) -> Target {
     let is_balancer = |service: &Service| {
         service.spec.as_ref().is_some_and(|spec| spec.type_.as_deref() == Some("LoadBalancer"))
     };
@@ -110,9 +136,10 @@ pub(super) fn unnamed(port: i32, holders: &[&str], services: &[Service], pods: &
 }
 
 /// Returns the Service as a target if `port` is one of its node ports, or one of its own ports and `counts` accepts the Service.
-fn way_to(service: &Service, port: i32, counts: impl Fn(&Service) -> bool) -> Option<Target> {
-    let own = tcp_ports(service).find(|found| found.port == port && counts(service));
-    let found = own.or_else(|| tcp_ports(service).find(|found| found.node_port == Some(port)))?;
+fn way_to(service: &Service, port: Port, counts: impl Fn(&Service) -> bool) -> Option<Target> {
+    let own = ports_like(service, port).find(|found| found.port == port.number && counts(service));
+    let found =
+        own.or_else(|| ports_like(service, port).find(|found| found.node_port == Some(port.number)))?;
     Some(Target::Service {
         name: qualified(service),
         address: own.and(address_of(service)),
@@ -124,13 +151,10 @@ fn qualified(service: &Service) -> String {
     format!("{}/{}", service.namespace().unwrap_or_default(), service.name_any())
 }
 
-fn is_tcp(protocol: Option<&str>) -> bool {
-    protocol.is_none_or(|protocol| protocol == "TCP")
-}
-
-fn tcp_ports(service: &Service) -> impl Iterator<Item = &ServicePort> {
+/// Returns the ports of the Service that have the same protocol.
+fn ports_like(service: &Service, port: Port) -> impl Iterator<Item = &ServicePort> {
     let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
-    ports.filter(|port| is_tcp(port.protocol.as_deref()))
+    ports.filter(move |found| port.has_protocol(found.protocol.as_deref()))
 }
 
 fn address_of(service: &Service) -> Option<Ipv4Addr> {
@@ -138,13 +162,13 @@ fn address_of(service: &Service) -> Option<Ipv4Addr> {
     ingress.iter().find_map(|found| found.ip.as_ref()?.parse().ok())
 }
 
-fn has_host_port(pod: &Pod, port: i32) -> bool {
+fn has_host_port(pod: &Pod, port: Port) -> bool {
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     !matches!(phase, Some("Succeeded" | "Failed"))
         && containers
             .flat_map(|container| container.ports.iter().flatten())
-            .any(|found| found.host_port == Some(port) && is_tcp(found.protocol.as_deref()))
+            .any(|found| found.host_port == Some(port.number) && port.has_protocol(found.protocol.as_deref()))
 }
 
 #[cfg(test)]
@@ -152,6 +176,10 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+
+    fn tcp(number: i32) -> Port {
+        Port { number, protocol: PortProtocol::Tcp }
+    }
 
     fn metadata(name: &str, day: u8) -> Value {
         let (namespace, name) = name.split_once('/').unwrap();
@@ -199,10 +227,10 @@ mod tests {
             ("a pod comes later", &[], vec![traefik()], vec![pod(3)], to_traefik),
             ("no load balancer", &[], vec![service("a/b", 1, "NodePort", None)], vec![], "10.64.0.10:80"),
         ] {
-            assert_eq!(addresses(&unnamed(80, holders, &services, &pods), 80), expected, "{case}");
+            assert_eq!(addresses(&unnamed(tcp(80), holders, &services, &pods), 80), expected, "{case}");
         }
-        assert_eq!(unnamed(30003, &[], &[traefik(), newer()], &[]).holder(), Some("default/web"));
-        assert_eq!(unnamed(53, &[], &[traefik()], &[]), Target::Nodes);
+        assert_eq!(unnamed(tcp(30003), &[], &[traefik(), newer()], &[]).holder(), Some("default/web"));
+        assert_eq!(unnamed(tcp(53), &[], &[traefik()], &[]), Target::Nodes);
     }
 
     #[test]
@@ -213,15 +241,15 @@ mod tests {
             service("a/node", 3, "NodePort", None),
             service("a/inner", 4, "ClusterIP", None),
         ];
-        assert_eq!(addresses(&named("a/second", 80, &services), 80), "10.64.0.206:80 10.64.0.10:30002");
-        assert_eq!(addresses(&named("a/node", 80, &services), 80), "10.64.0.10:30003");
-        assert_eq!(addresses(&named("a/node", 30003, &services), 30003), "10.64.0.10:30003");
+        assert_eq!(addresses(&named("a/second", tcp(80), &services), 80), "10.64.0.206:80 10.64.0.10:30002");
+        assert_eq!(addresses(&named("a/node", tcp(80), &services), 80), "10.64.0.10:30003");
+        assert_eq!(addresses(&named("a/node", tcp(30003), &services), 30003), "10.64.0.10:30003");
         for (name, port, expected) in [
             ("b/first", 80, "does not exist"),
             ("a/first", 53, "no TCP port 53"),
             ("a/inner", 80, "NodePort"),
         ] {
-            let target = named(name, port, &services);
+            let target = named(name, tcp(port), &services);
             assert!(matches!(&target, Target::Unusable(why) if why.contains(expected)), "{target:?}");
             assert_eq!(addresses(&target, 80), "");
         }
@@ -230,8 +258,16 @@ mod tests {
     #[test]
     fn load_balancer_outside_of_the_cluster_is_no_target() {
         for ip in ["127.0.0.1", "10.64.0.1"] {
-            let target = unnamed(80, &[], &[service("a/b", 1, "LoadBalancer", Some(ip))], &[]);
+            let target = unnamed(tcp(80), &[], &[service("a/b", 1, "LoadBalancer", Some(ip))], &[]);
             assert_eq!(addresses(&target, 80), "10.64.0.10:30001");
         }
+    }
+
+    #[test]
+    fn udp_port_finds_only_udp_ports_of_services() {
+        let services = [service("a/dns", 1, "LoadBalancer", Some("10.64.0.206"))];
+        let target = |number| unnamed(Port { number, protocol: PortProtocol::Udp }, &[], &services, &[]);
+        assert_eq!(target(53).holder(), Some("a/dns"));
+        assert_eq!(target(80), Target::Nodes);
     }
 }

@@ -166,7 +166,7 @@ nodes:
   - {{hostPath: policy.yaml, containerPath: /audit/policy.yaml}}
   - {{hostPath: src, containerPath: /src}}
   - {{hostPath: tls.key, containerPath: /key}}
-  extraPortMappings: [{{containerPort: 53, hostPort: 53, protocol: UDP}}]
+  extraPortMappings: [{{containerPort: 53, hostPort: 53, protocol: SCTP}}]
 "
     ));
     lost.sort();

@@ -23,6 +23,7 @@ use crate::{
     console::Console,
     daemons::publish_ports,
     error::Error,
+    free_ports,
     objects::Key,
     releases::warn_if_untested,
     seed_cluster::SeedCluster,
@@ -181,7 +182,8 @@ async fn new_cluster(
     name: &str,
     console: &Console,
 ) -> Result<Vec<Value>, Error> {
-    let (blueprint, wanted) = requested(args, console)?;
+    let (mut blueprint, wanted) = requested(args, console)?;
+    free_ports::choose(&mut blueprint)?;
     // Getting a release can take minutes, after which no typo should appear.
     check_objects(seed, &blueprint.objects(None, name, &ANY_VERSION.to_string())).await?;
     check_mounts(seed, &blueprint).await?;
