@@ -11,6 +11,10 @@ pub(crate) struct Blueprint {
     pub(crate) spec: Value,
     /// The specs of the pools, without their cluster.
     pub(crate) pools: Vec<Value>,
+    /// Whether the user relies on what kind installs: the `StorageClass` `standard`, and a network that enforces policies.
+    pub(crate) expects_defaults_of_kind: bool,
+    /// Whether kubelets taint their nodes until a cloud provider has initialized them.
+    pub(crate) has_external_cloud_provider: bool,
 }
 
 impl Blueprint {
@@ -62,7 +66,7 @@ impl Blueprint {
         if self.has_cni(CniType::None) {
             return Some("a pod network");
         }
-        None
+        self.has_external_cloud_provider.then_some("your cloud provider")
     }
 
     /// Returns the mounts of all machines, each once.

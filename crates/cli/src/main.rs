@@ -11,6 +11,7 @@ mod error;
 mod free_ports;
 mod interrupt;
 mod members;
+mod network_policies;
 mod notation;
 mod objects;
 mod output;

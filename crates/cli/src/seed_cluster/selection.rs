@@ -27,6 +27,11 @@ impl Target {
         })
     }
 
+    /// Returns that instance, unless the flags select another seed cluster.
+    pub(crate) fn selected_instance(&self) -> Result<Option<Instance>, Error> {
+        Ok(Some(self.instance()?).filter(|_| !self.selects_context()))
+    }
+
     /// Returns true if the flags name a seed cluster as kubectl's do, instead of an instance.
     pub(crate) fn names_context(&self) -> bool {
         self.context.is_some()

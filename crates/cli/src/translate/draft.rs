@@ -156,6 +156,13 @@ impl<'a> Draft<'a> {
                 .item
                 .note(format!("ignored, because this node does not read a {}", setting.target.kind()));
         }
+        if setting.is_temporary_etcd_directory() {
+            return setting.item.note("ignored: etcd stays on the disk of the node, so that it survives restarts and is part of snapshots");
+        }
+        if setting.selects_external_cloud_provider() {
+            self.blueprint.has_external_cloud_provider = true;
+            setting.item.note("pods stay Pending until you install your cloud provider, so the command does not wait for the add-ons");
+        }
         if self.set_field(&setting, &readers) {
             return;
         }

@@ -158,6 +158,10 @@ fn variable(item: &Item, draft: &Draft) -> Option<(String, Value)> {
             item.note("ignored, because it has no value");
             return None;
         }
+        "K3S_DEBUG" => {
+            item.note("ignored, because nodes do not run k3s");
+            return None;
+        }
         "HTTP_PROXY" | "HTTPS_PROXY" if value.contains('@') => {
             Err("a password does not belong in a DevCluster: add a drop-in for containerd.service to spec.files, with contentFrom")
         }

@@ -30,6 +30,7 @@ pub(super) fn read<'a>(mut file: Fields<'a>, computer: &Computer) -> Draft<'a> {
     draft.blueprint.name =
         file.take("name").text().filter(|name| !name.is_empty()).or_else(|| Some("kind".to_owned()));
     draft.spec()["addons"] = json!([{"name": BuiltInAddon::LocalPathProvisioner.name()}]);
+    draft.blueprint.expects_defaults_of_kind = true;
     networking(file.take("networking").fields(), &mut draft);
     if let Some(apis) = joined(&file.take("runtimeConfig")) {
         draft.add(

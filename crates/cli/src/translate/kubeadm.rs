@@ -3,7 +3,7 @@
 use seedbed_crds::{KubeadmDocument, KubeadmPatch, KubeadmPatchType, TimingProfile};
 use seedbed_guest_jobs::config::{self, ClusterInput, ConfigError, Endpoint};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::Path};
 
 use super::source::Item;
 use crate::blueprint::push;
@@ -41,6 +41,18 @@ impl<'a> Setting<'a> {
 
     pub(super) fn parts(&self) -> Vec<&str> {
         self.path.iter().map(String::as_str).collect()
+    }
+
+    /// Returns true if the setting only makes etcd faster, by moving its data to a directory that nodes of kind have in memory.
+    pub(super) fn is_temporary_etcd_directory(&self) -> bool {
+        let directory = Path::new(self.item.value.as_str().unwrap_or_default());
+        self.parts() == ["etcd", "local", "dataDir"]
+            && ["/tmp", "/run", "/dev/shm"].iter().any(|parent| directory.starts_with(parent))
+    }
+
+    pub(super) fn selects_external_cloud_provider(&self) -> bool {
+        self.parts() == ["nodeRegistration", "kubeletExtraArgs"]
+            && self.item.value == json!({"name": "cloud-provider", "value": "external"})
     }
 
     /// Returns the setting's value as a list: its one entry, or all of them.

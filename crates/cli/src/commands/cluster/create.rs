@@ -21,7 +21,7 @@ use crate::{
 pub(super) async fn create(target: &Target, args: &CreateArgs, console: &Console) -> Result<(), Error> {
     let stdout = console;
     let console = &if args.output.format.is_some() { console.on_standard_error() } else { console.clone() };
-    let (blueprint, wanted) = requested(&args.template, console)?;
+    let (blueprint, wanted) = requested(&args.template, target.selected_instance()?.as_ref(), console)?;
     let name =
         [&args.name, &args.name_flag, &blueprint.name].into_iter().find_map(Clone::clone).unwrap_or_default();
     let new = NewCluster::new(target.namespace.as_deref(), &name, blueprint, wanted)?;

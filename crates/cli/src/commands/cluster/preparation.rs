@@ -99,7 +99,7 @@ pub(crate) async fn load_images(
     let network = networks.into_iter().filter_map(|(type_, addon)| blueprint.has_cni(type_).then_some(addon));
     // A packed release has these, and its computer may not reach any source.
     let is_loaded = |addon| {
-        matches!(addon, BuiltInAddon::Csi | BuiltInAddon::SnapshotController)
+        matches!(addon, BuiltInAddon::Csi | BuiltInAddon::SnapshotController | BuiltInAddon::NetworkPolicies)
             && instance.has_archive(&format!("{}.tar", addon.name()))
     };
     let names: Vec<String> = network

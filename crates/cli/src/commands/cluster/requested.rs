@@ -7,6 +7,7 @@ use std::{
 };
 
 use seedbed_crds::{BuiltInAddon, CniType};
+use seedbed_instance::Instance;
 use serde_json::{Value, json};
 
 use crate::{
@@ -14,6 +15,7 @@ use crate::{
     blueprint::{Blueprint, push},
     console::Console,
     error::Error,
+    network_policies,
     notation::have_same_host_port,
     releases::{Wanted, version_of_image},
     translate::{Computer, MAX_BYTES, NodeCounts, follow_mounts, is_of_k3s, translate},
@@ -21,6 +23,20 @@ use crate::{
 
 /// Returns the cluster, and the version that the user wants for it.
 pub(crate) fn requested(
+    args: &TemplateArgs,
+    instance: Option<&Instance>,
+    console: &Console,
+) -> Result<(Blueprint, Option<Wanted>), Error> {
+    let (mut blueprint, wanted) = described(args, console)?;
+    if blueprint.expects_defaults_of_kind {
+        console.print_error("note: StorageClass\n  the default class is named local-path; with `kubectl seedbed kind create cluster`, it is named standard, as in kind");
+    }
+    network_policies::add_if_expected(&mut blueprint, instance, console);
+    Ok((blueprint, wanted))
+}
+
+/// Does the same, without what depends on the seed cluster.
+pub(crate) fn described(
     args: &TemplateArgs,
     console: &Console,
 ) -> Result<(Blueprint, Option<Wanted>), Error> {
@@ -126,6 +142,7 @@ fn apply_flags(mut blueprint: Blueprint, args: &TemplateArgs) -> Result<Blueprin
     }
     let spec = &mut blueprint.spec;
     if args.no_default_addons {
+        blueprint.expects_defaults_of_kind = false;
         let is_requested = |addon: &Value| {
             !addon["manifest"].is_null() || args.addons.iter().any(|name| addon["name"] == *name)
         };

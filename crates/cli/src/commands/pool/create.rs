@@ -38,7 +38,7 @@ pub(super) async fn create(target: &Target, args: &PoolCreateArgs, console: &Con
     let origin = if let Some(snapshot) = &args.from {
         Origin::Snapshot(snapshot)
     } else {
-        let (blueprint, wanted) = requested(&args.template, console)?;
+        let (blueprint, wanted) = requested(&args.template, target.selected_instance()?.as_ref(), console)?;
         Origin::Template(for_members(blueprint, &args.template, console)?, wanted)
     };
     let pool_of = |version| pool(target.namespace.as_deref(), args, &origin, version);

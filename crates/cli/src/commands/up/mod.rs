@@ -28,6 +28,7 @@ use crate::{
     bundled,
     console::Console,
     error::Error,
+    network_policies,
     objects::Key,
     privileges::find_on_path,
     provider::Provider,
@@ -60,12 +61,7 @@ pub(super) async fn up(
         contexts::refresh(&seed, ContextSelection::Keep, wanted_file.as_deref(), console).await?;
     }
     let has_sample = !args.no_sample && services.repository.is_none();
-    let has_policies = has_sample
-        && local
-            .settings
-            .machines
-            .as_ref()
-            .is_some_and(|machines| sample::can_enforce_policies(machines.type_));
+    let has_policies = network_policies::probe(instance)? && has_sample;
     let loader = Loader::start(&local, &inputs, has_policies, console);
 
     let waiter = Waiter { seed: &seed, timeout: args.wait.timeout(), console };

@@ -1,14 +1,11 @@
 //! Creates the sample cluster once. After that it is the user's, and `up` neither changes it nor brings it back.
 
-use std::{
-    process::Command,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use kube::{Api, Resource as _, ResourceExt as _, api::DynamicObject};
 use seedbed_crds::{DevCluster, NodePool, conditions::condition};
 use seedbed_downloads::Addon;
-use seedbed_instance::{Instance, MachineType, find_system_program};
+use seedbed_instance::Instance;
 
 use crate::{
     blueprint::push,
@@ -36,16 +33,6 @@ pub(super) struct Sample {
     /// True if the sample was created or became ready.
     pub(super) changed: bool,
     pub(super) has_addons: bool,
-}
-
-/// Returns true if the kernel of such machines has the queues of nftables, which the add-on for NetworkPolicies needs.
-pub(super) fn can_enforce_policies(machines: MachineType) -> bool {
-    if machines != MachineType::Container {
-        return true;
-    }
-    let Some(nft) = find_system_program("nft") else { return false };
-    let rule = "table inet seedbed-check { chain check { queue num 1; }; }";
-    Command::new(nft).args(["--check", rule]).output().is_ok_and(|output| output.status.success())
 }
 
 /// Creates the sample with this version of Kubernetes if the instance has never had it, and waits until what exists of it is ready.

@@ -314,3 +314,44 @@ fn other_files_are_refused() {
     assert_eq!(found(""), "0 YAML documents");
     assert!(found("a: [").starts_with("invalid YAML"));
 }
+
+#[test]
+fn etcd_in_memory_is_only_a_note() {
+    let with = |directory| {
+        Project::with(&[]).translate(&format!("{KIND}kubeadmConfigPatches: ['{{kind: ClusterConfiguration, etcd: {{local: {{dataDir: {directory}}}}}}}']"))
+    };
+    with("/tmp/etcd").assert_says(false, "etcd stays on the disk");
+    assert_eq!(with("/tmpfiles").lost(), ["kubeadmConfigPatches[0].etcd.local.dataDir"]);
+}
+
+#[test]
+fn external_cloud_provider_is_left_to_the_user() {
+    let patch = "{kind: InitConfiguration, nodeRegistration: {kubeletExtraArgs: {cloud-provider: external}}}";
+    let (blueprint, lost) = translated(&format!("{KIND}kubeadmConfigPatches: ['{patch}']"));
+    assert_eq!((blueprint.left_to_user(), lost), (Some("your cloud provider"), Vec::new()));
+}
+
+#[test]
+fn docker_network_becomes_a_peer_group() {
+    assert_eq!(translated(&format!("{K3D}network: mesh")).0.spec["network"], json!({"peerGroup": "mesh"}));
+    assert_eq!(translated(&format!("{K3D}network: host")).1, ["network"]);
+}
+
+#[test]
+fn ports_can_be_udp_or_left_open() {
+    let (blueprint, _) = translated(&format!(
+        "{KIND}networking: {{apiServerAddress: 0.0.0.0}}
+nodes:
+- extraPortMappings:
+  - {{containerPort: 53, hostPort: 53}}
+  - {{containerPort: 53, hostPort: 53, protocol: udp}}
+  - {{containerPort: 80}}"
+    ));
+    let expected = json!([
+        {"hostPort": 0, "port": 6443, "address": "0.0.0.0"},
+        {"hostPort": 53, "port": 53},
+        {"hostPort": 53, "port": 53, "protocol": "UDP"},
+        {"hostPort": 0, "port": 80},
+    ]);
+    assert_eq!(blueprint.spec["ports"], expected);
+}

@@ -182,7 +182,7 @@ async fn new_cluster(
     name: &str,
     console: &Console,
 ) -> Result<Vec<Value>, Error> {
-    let (mut blueprint, wanted) = requested(args, console)?;
+    let (mut blueprint, wanted) = requested(args, seed.instance.as_ref(), console)?;
     free_ports::choose(&mut blueprint)?;
     // Getting a release can take minutes, after which no typo should appear.
     check_objects(seed, &blueprint.objects(None, name, &ANY_VERSION.to_string())).await?;
