@@ -10,6 +10,7 @@ mod daemons;
 mod error;
 mod free_ports;
 mod interrupt;
+mod local_registry;
 mod members;
 mod network_policies;
 mod notation;

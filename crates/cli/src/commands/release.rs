@@ -149,7 +149,7 @@ async fn serve(store: ReleaseStore, address: SocketAddr, console: &Console) -> R
     ));
     let files = Router::new().route("/releases/{version}/{name}", get(file)).with_state(store);
     tokio::select! {
-        result = axum::serve(listener, files.merge(serve_registry::router(registry.address))) => result.map_err(failed()),
+        result = axum::serve(listener, files.merge(serve_registry::router(registry.address, None))) => result.map_err(failed()),
         _ = interrupt.recv() => Ok(()),
         _ = terminate.recv() => Ok(()),
     }

@@ -5,7 +5,7 @@ use std::{net::IpAddr, path::Path};
 use serde_json::{Value, json};
 
 use super::{draft::Draft, parse_yaml, source::Item};
-use crate::blueprint::push;
+use crate::{blueprint::push, local_registry};
 
 pub(super) const OWN_REGISTRY: &str =
     "each instance has its own registry, to which you add images with `kubectl seedbed image load`";
@@ -155,6 +155,12 @@ fn add_mirror<'a>(registry: &str, endpoints: &Item<'a>, draft: &mut Draft<'a>) {
         let Some(text) = endpoint.text() else { continue };
         let text = text.replace("host.k3d.internal", COMPUTER).replace("host.docker.internal", COMPUTER);
         let Some(url) = endpoint.check(parse_url(&text)) else { continue };
+        // Users push to the published port of the container, so that port is in the names of the images.
+        if let Some(port) = local_registry::port_of(registry).filter(|_| is_of_docker(&url)) {
+            endpoint.note(format!("nodes pull these images from port {port} of your computer"));
+            urls.push(local_registry::endpoint(port));
+            continue;
+        }
         if endpoint.check(check_name(&url)).is_none() {
             continue;
         }
@@ -193,11 +199,15 @@ fn is_loopback(url: &http::Uri) -> bool {
     host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
+fn is_of_docker(url: &http::Uri) -> bool {
+    let host = url.host().unwrap_or_default();
+    let is_container = !host.contains(['.', ':']) || host.ends_with(".localhost");
+    is_container && !is_loopback(url) || host == "host.docker.internal"
+}
+
 fn check_name(url: &http::Uri) -> Result<(), String> {
     let host = url.host().unwrap_or_default();
-    let is_of_docker =
-        !host.contains(['.', ':']) || host.ends_with(".localhost") || host == "host.docker.internal";
-    if is_of_docker && !is_loopback(url) {
+    if is_of_docker(url) {
         return Err(format!(
             "{host} resolves only in Docker's network: use the mirror's address instead. Also, {OWN_REGISTRY}"
         ));

@@ -1,5 +1,6 @@
 //! How an instance, its computer and the internet reach each other.
 
+mod computer_socket;
 pub mod dns;
 pub(crate) mod firewall;
 pub(crate) mod hosts_file;

@@ -106,3 +106,14 @@ fn mounted_hosts_of_registries_do_not_hide_those_of_seedbed() {
     let of_docker = [("certs/localhost:5001/hosts.toml", "[host.'http://kind-registry:5000']")];
     Project::with(&of_docker).translate(&text).assert_says(true, "Docker's network");
 }
+
+#[test]
+fn local_registry_of_kind_is_reached_on_its_published_port() {
+    let patch = r#"plugins.cri.registry.mirrors."localhost:5001".endpoint = ["http://kind-registry:5000"]"#;
+    let outcome = Project::with(&[]).translate(&format!("{KIND}containerdConfigPatches: ['{patch}']"));
+    outcome.assert_says(false, "port 5001 of your computer");
+    assert_eq!(
+        outcome.blueprint.spec["containerd"]["registryMirrors"],
+        json!([{"registry": "localhost:5001", "endpoints": ["http://host.seedbed.internal:5001"]}])
+    );
+}
