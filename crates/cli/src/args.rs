@@ -28,7 +28,7 @@ use seedbed_instance::{LibvirtMode, MachineType};
 
 pub(crate) use self::clusters::{
     ClusterArgs, ClusterCommand, ClustersArgs, CreateArgs, DeleteArgs, ListArgs, LogsArgs, NodeCommand,
-    OutputArgs, PowerArgs, PowerCommand, UpgradeArgs, UpgradeCommand,
+    OutputArgs, PowerArgs, PowerCommand, ShellArgs, UpgradeArgs, UpgradeCommand,
 };
 pub(crate) use self::durations::{Timeout, WaitArgs};
 pub(crate) use self::images::{ImageClusters, ImageCommand, LoadArgs, RemoveArgs};

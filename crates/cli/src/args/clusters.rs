@@ -216,18 +216,17 @@ pub(crate) struct UpgradeArgs {
 pub(crate) enum NodeCommand {
     /// Open a root shell on a node, or run a command there. You do not need an SSH key.
     #[command(visible_aliases = ["exec", "ssh"])]
-    Shell {
-        #[command(flatten)]
-        node: NodeArgs,
-        /// The command to run and its arguments. Default: an interactive shell.
-        #[arg(trailing_var_arg = true)]
-        command: Vec<String>,
-        /// Standard input is always passed on. The flag exists for the habits of `docker exec` and `kubectl exec`.
-        #[arg(short = 'i', long, hide = true)]
-        stdin: bool,
-        /// The same holds for a terminal.
-        #[arg(short, long, hide = true)]
-        tty: bool,
+    Shell(ShellArgs),
+    /// Copy a file or a directory to or from a node.
+    ///
+    /// If the destination is an existing directory, the source is copied into it. To copy only the contents of a directory,
+    /// end the source with `/.`. A relative path on a node starts at `/`, as with `docker cp`.
+    #[command(visible_alias = "cp")]
+    Copy {
+        /// A path on this computer, or NODE:PATH.
+        source: String,
+        /// NODE:PATH, or a path on this computer.
+        destination: String,
     },
     /// Print the system logs (the systemd journal) of a node.
     Logs(LogsArgs),
@@ -237,6 +236,33 @@ pub(crate) enum NodeCommand {
     Console(NodeArgs),
     #[command(flatten)]
     Power(PowerCommand),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ShellArgs {
+    #[command(flatten)]
+    pub(crate) node: NodeArgs,
+    /// The command to run and its arguments, or a single string that is passed to a shell. Default: an interactive shell.
+    #[arg(trailing_var_arg = true)]
+    pub(crate) command: Vec<String>,
+    /// Set an environment variable (may be repeated). Other users of this computer can see the value in the list of processes.
+    #[arg(long, short, value_name = "NAME=VALUE", value_parser = parse_variable)]
+    pub(crate) env: Vec<String>,
+    /// The working directory. Default: /root.
+    #[arg(long, short, value_name = "DIRECTORY")]
+    pub(crate) workdir: Option<String>,
+    /// The user who runs the command, by name or ID. Default: root.
+    #[arg(long, short, value_name = "USER[:GROUP]")]
+    pub(crate) user: Option<String>,
+    /// Standard input is always passed on. The flag exists for the habits of `docker exec` and `kubectl exec`.
+    #[arg(short = 'i', long, alias = "interactive", hide = true)]
+    stdin: bool,
+    /// The same holds for a terminal.
+    #[arg(short, long, hide = true)]
+    tty: bool,
+    /// Root always has all privileges.
+    #[arg(long, hide = true)]
+    privileged: bool,
 }
 
 #[derive(Debug, Args)]
@@ -281,7 +307,7 @@ pub(crate) enum PowerCommand {
 
 #[derive(Clone, Debug, PartialEq, Eq, Args)]
 pub(crate) struct PowerArgs {
-    /// Names of the nodes. In a cloned cluster, use the names of their `DevMachine` objects instead.
+    /// Names of the nodes, or of their `DevMachine` objects. In a cloned cluster, only the latter work.
     #[arg(required = true, value_name = "NODE", value_parser = names::node)]
     pub(crate) names: Vec<String>,
     #[command(flatten)]
@@ -290,9 +316,16 @@ pub(crate) struct PowerArgs {
 
 #[derive(Clone, Debug, PartialEq, Eq, Args)]
 pub(crate) struct NodeArgs {
-    /// Name of the node. In a cloned cluster, use the name of its `DevMachine` instead.
+    /// Name of the node, or of its `DevMachine`. In a cloned cluster, only the latter works.
     #[arg(value_name = "NODE", value_parser = names::node)]
     pub(crate) name: String,
+}
+
+fn parse_variable(text: &str) -> Result<String, &'static str> {
+    match text.split_once('=') {
+        Some((name, _)) if !name.is_empty() => Ok(text.to_owned()),
+        _ => Err("expected NAME=VALUE"),
+    }
 }
 
 fn parse_patch(text: &str) -> Result<Value, String> {

@@ -20,7 +20,7 @@ use seedbed_instance::Instance;
 use seedbed_planner::names;
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::pod;
+use super::{lookup, pod};
 use crate::{
     commands::shell::run_to_end,
     console::Console,
@@ -52,7 +52,7 @@ struct Finished {
 
 impl<'a> Node<'a> {
     pub(super) async fn find(seed: &'a SeedCluster, name: &str) -> Result<Self, Error> {
-        Self::new(seed, seed.get(name).await?)
+        Self::new(seed, lookup::machine(seed, name).await?)
     }
 
     pub(crate) fn new(seed: &'a SeedCluster, machine: DevMachine) -> Result<Self, Error> {
@@ -129,6 +129,25 @@ impl<'a> Node<'a> {
         Ok(String::from_utf8_lossy(&output).into_owned())
     }
 
+    /// Runs a program whose input or output can be larger than the guest agent allows. It never asks for root.
+    pub(super) async fn stream(&self, program: &[String], input: Stdio, output: Stdio) -> Result<(), Error> {
+        let run = |command: &mut Command| {
+            let result = command.stdin(input).stdout(output).output();
+            result.map_err(Error::run(&command.get_program().to_string_lossy()))
+        };
+        let finished = match self.instance() {
+            Some(instance) if self.is_container() && geteuid().is_root() => {
+                run(&mut self.enter(instance, program)?)?
+            }
+            _ => self.in_pod(program, false, run).await?,
+        };
+        if finished.status.success() {
+            Ok(())
+        } else {
+            Err(self.problem(String::from_utf8_lossy(&finished.stderr).trim()))
+        }
+    }
+
     pub(super) async fn console(&self, console: &Console) -> Result<ExitCode, Error> {
         let name = self.machine.name_any();
         if self.is_container() {
@@ -160,7 +179,7 @@ impl<'a> Node<'a> {
         &self,
         program: &[String],
         has_terminal: bool,
-        run: fn(&mut Command) -> Result<T, Error>,
+        run: impl FnOnce(&mut Command) -> Result<T, Error>,
     ) -> Result<T, Error> {
         if !self.has_kubelet() {
             let name = self.machine.name_any();

@@ -1,13 +1,16 @@
 //! The commands `node` and `zone`.
 
 mod access;
+mod copy;
+mod lookup;
 mod pod;
 mod power;
+mod shell;
 mod zone;
 
 use std::process::ExitCode;
 
-pub(super) use self::{access::Node, zone::zone};
+pub(super) use self::{access::Node, copy::download, zone::zone};
 use crate::{
     args::{LogsArgs, NodeCommand},
     console::Console,
@@ -23,12 +26,12 @@ pub(super) async fn node(
     console: &Console,
 ) -> Result<ExitCode, Error> {
     match command {
-        NodeCommand::Shell { node, command, stdin: _, tty: _ } => {
-            let shell = ["bash".to_owned(), "--login".to_owned()];
-            Node::find(seed, &node.name)
-                .await?
-                .attach(if command.is_empty() { &shell } else { command }, !command.is_empty())
-                .await
+        NodeCommand::Shell(args) => {
+            let node = Node::find(seed, &args.node.name).await?;
+            node.attach(&shell::program(args), !args.command.is_empty()).await
+        }
+        NodeCommand::Copy { source, destination } => {
+            copy::copy(seed, source, destination).await.map(|()| ExitCode::SUCCESS)
         }
         NodeCommand::Logs(args) => {
             let node = Node::find(seed, &args.node.name).await?;

@@ -30,7 +30,7 @@ pub(super) async fn run<T>(
     machine: &DevMachine,
     program: &[String],
     has_terminal: bool,
-    run: fn(&mut Command) -> Result<T, Error>,
+    run: impl FnOnce(&mut Command) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let node = machine.node_name();
     let failed = |purpose: &str| {

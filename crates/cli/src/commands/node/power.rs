@@ -16,6 +16,7 @@ use seedbed_instance::Outcome;
 use seedbed_planner::names::RESTART_ANNOTATION;
 use serde_json::{Value, json};
 
+use super::lookup;
 use crate::{
     args::{PowerArgs, PowerCommand, Timeout},
     console::Console,
@@ -39,7 +40,8 @@ pub(super) async fn change(
     let mut patches = Vec::new();
     let qualified = |name: &str| format!("{}/{name}", seed.namespace());
     for name in &args.names {
-        patches.push((name, change.patch(&seed.get(name).await?)?));
+        let machine = lookup::machine(seed, name).await?;
+        patches.push((machine.name_any(), change.patch(&machine)?));
     }
     // Nodes that fail together are another experiment than nodes that fail one after the other.
     let hold = interrupt::hold();
