@@ -4,6 +4,7 @@ mod clusters;
 mod durations;
 mod examples;
 mod images;
+pub(crate) mod kind;
 mod names;
 mod pools;
 mod provide;
@@ -17,7 +18,10 @@ mod team;
 mod template;
 mod zones;
 
-use std::{ffi::OsString, path::PathBuf};
+use std::{
+    ffi::OsString,
+    path::{Path, PathBuf},
+};
 
 use clap::{
     Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
@@ -86,7 +90,10 @@ impl Cli {
 
     /// Parses the arguments of this process. Exits if they are invalid.
     pub(crate) fn from_arguments() -> Self {
-        let arguments: Vec<_> = std::env::args_os().collect();
+        let mut arguments: Vec<_> = std::env::args_os().collect();
+        if arguments.first().is_some_and(|program| Path::new(program).ends_with("kind")) {
+            arguments.splice(1..1, ["kind".into(), "--".into()]);
+        }
         let cli = Self::try_parse_with_tips(&arguments).unwrap_or_else(|error| error.exit());
         if let Some(flag) = cli.flag_without_effect() {
             let message = format!(
@@ -247,6 +254,16 @@ pub(crate) enum Command {
     /// Load your own container images onto the nodes.
     #[command(subcommand)]
     Image(ImageCommand),
+    /// Run a command of kind, with Seedbed's clusters in place of Docker containers.
+    ///
+    /// The command takes the subcommands, flags and variables of kind 0.33, and starts the instance if necessary. It sees only
+    /// the clusters that it has created. A symbolic link named `kind` to this plugin behaves in the same way.
+    #[command(disable_help_flag = true)]
+    Kind {
+        /// The arguments for kind. `kubectl seedbed kind --help` lists them.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Load add-on images for nodes that cannot pull them from the internet.
     #[command(subcommand)]
     Addon(AddonCommand),

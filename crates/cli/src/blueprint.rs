@@ -1,5 +1,7 @@
 //! A cluster with its pools, before it becomes objects. It has only what the user has chosen, so the schema's defaults apply to the rest.
 
+use std::collections::BTreeMap;
+
 use seedbed_crds::{CniType, GROUP, Mount, VERSION};
 use serde_json::{Value, json};
 
@@ -11,6 +13,10 @@ pub(crate) struct Blueprint {
     pub(crate) spec: Value,
     /// The specs of the pools, without their cluster.
     pub(crate) pools: Vec<Value>,
+    /// The position in `pools` of each worker, in the order of the config file.
+    pub(crate) pools_of_workers: Vec<usize>,
+    /// The labels of the `DevCluster`.
+    pub(crate) labels: BTreeMap<String, String>,
     /// Whether the user relies on what kind installs: the `StorageClass` `standard`, and a network that enforces policies.
     pub(crate) expects_defaults_of_kind: bool,
     /// Whether kubelets taint their nodes until a cloud provider has initialized them.
@@ -32,7 +38,11 @@ impl Blueprint {
             let suffix = if number == 1 { String::new() } else { format!("-group{number}") };
             object("NodePool", &format!("{name}-workers{suffix}"), pool)
         });
-        [object("DevCluster", name, spec)].into_iter().chain(pools).collect()
+        let mut cluster = object("DevCluster", name, spec);
+        if !self.labels.is_empty() {
+            cluster["metadata"]["labels"] = json!(self.labels);
+        }
+        [cluster].into_iter().chain(pools).collect()
     }
 
     /// Returns the same as the `template` of a `ClusterPool`.

@@ -86,7 +86,7 @@ impl fmt::Display for Timeout {
 }
 
 /// The flags of a command that waits for so many minutes by default.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Args)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Args)]
 pub(crate) struct WaitArgs<const MINUTES: u64> {
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     #[arg(help = format!(

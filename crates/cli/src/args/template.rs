@@ -14,7 +14,7 @@ use crate::{
 /// The ID of the group of all these flags, for a flag that excludes them.
 pub(super) const TEMPLATE: &str = "template";
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[group(id = TEMPLATE)]
 pub(crate) struct TemplateArgs {
     /// The Kubernetes version, such as 1.35 or 1.35.4. An instance downloads the version if it is not installed yet.

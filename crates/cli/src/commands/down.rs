@@ -15,6 +15,7 @@ pub(super) fn down(instance: &Instance, options: &DownArgs, console: &Console) -
         console: console.clone(),
         seed,
         files: contexts::linked_files(instance),
+        files_of_kind: contexts::files_of_kind(instance),
         result: Ok(()),
     };
     instance.down(options, &mut progress)?;
@@ -27,6 +28,7 @@ struct RemovingContexts {
     console: Console,
     seed: Option<String>,
     files: Vec<PathBuf>,
+    files_of_kind: Vec<PathBuf>,
     result: Result<(), Error>,
 }
 
@@ -38,6 +40,7 @@ impl ProgressReporter for RemovingContexts {
     fn finish(&mut self, step: &str, outcome: &Outcome) {
         self.console.finish(step, outcome);
         if let Some(seed) = self.seed.take_if(|_| ["processes", "instance"].contains(&step)) {
+            contexts::kind::retain(&seed, &self.files_of_kind, &[], &self.console);
             self.result = contexts::remove(&seed, &self.files, &self.console).map(drop);
         }
     }

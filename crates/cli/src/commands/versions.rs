@@ -1,7 +1,5 @@
 //! The command `release add`, and the versions that commands for clusters can use.
 
-use std::{env, process::Command};
-
 use kube::{Api, api::ListParams};
 use seedbed_crds::KubernetesRelease;
 use seedbed_instance::Instance;
@@ -11,11 +9,12 @@ use super::doctor;
 use crate::{
     args::HostArgs,
     bundled,
-    console::{Console, START_TIME_VARIABLE},
+    console::Console,
     error::Error,
     provider::{self, Provider},
     releases::{Wanted, choose, warn_if_untested},
     seed_cluster::SeedCluster,
+    subcommand,
 };
 
 /// Gets a release and adds it to the instance. Needs root.
@@ -61,17 +60,12 @@ pub(super) async fn provide(
             wanted.map_or_else(|| bundled::default_version().to_owned(), |wanted| wanted.to_string());
         console
             .print_step("release", &format!("Kubernetes {version} is not installed yet; installing it now"));
-        // Only that process becomes root.
-        let mut command = Command::new(env::current_exe().map_err(Error::file("read", "/proc/self/exe"))?);
-        command.args(["--instance", instance.name(), "release", "add", &version]);
-        command.env("SEEDBED_STATE", instance.root()).env(START_TIME_VARIABLE, console.started().to_string());
-        let status = command.stdout(std::io::stderr()).status().map_err(Error::run("release add"))?;
-        if !status.success() {
-            return Err(Error::Step {
-                what: format!("installing Kubernetes {version}"),
-                status: status.to_string(),
-            });
-        }
+        subcommand::run(
+            instance,
+            &["release", "add", &version],
+            &format!("installing Kubernetes {version}"),
+            console,
+        )?;
         all = available(seed).await?;
     }
     choose(wanted, &all).ok_or_else(|| {

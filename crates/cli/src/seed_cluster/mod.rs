@@ -56,6 +56,10 @@ impl SeedCluster {
         Self { namespace: None, ..self.clone() }
     }
 
+    pub(crate) fn in_namespace(&self, namespace: &str) -> Self {
+        Self { namespace: Some(namespace.to_owned()), ..self.clone() }
+    }
+
     /// Returns a client that lists only the namespace in which it finds named objects.
     pub(crate) fn in_own_namespace(&self) -> Self {
         Self { namespace: Some(self.namespace().to_owned()), ..self.clone() }

@@ -249,7 +249,9 @@ impl<'a> Draft<'a> {
         let mut groups: Vec<(Value, u32)> = Vec::new();
         for Node { mut spec, settings, .. } in workers {
             set_patches(&mut spec, &kubeadm::for_pool(&settings, &patches));
-            match groups.iter_mut().find(|(other, _)| *other == spec) {
+            let position = groups.iter().position(|(other, _)| *other == spec).unwrap_or(groups.len());
+            blueprint.pools_of_workers.push(position);
+            match groups.get_mut(position) {
                 Some((_, count)) => *count += 1,
                 None => groups.push((spec, 1)),
             }

@@ -2,6 +2,7 @@
 //!
 //! The names of the clusters and users that belong to a seed cluster end with its address.
 
+mod kind;
 mod search;
 mod writing;
 
@@ -9,8 +10,8 @@ use std::{fs, io, os::unix::fs::MetadataExt as _, path::Path, time::Duration};
 
 use seedbed_instance::kubeconfig::{ClusterAccess, Document};
 
-pub(crate) use self::search::SearchPath;
 use self::writing::Lock;
+pub(crate) use self::{kind::KindContexts, search::SearchPath};
 use crate::error::Error;
 
 /// Programs hold the lock for milliseconds. One that stays longer is from a program that was killed.

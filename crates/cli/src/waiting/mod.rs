@@ -122,6 +122,9 @@ impl Waiter<'_> {
         match key.kind.as_str() {
             "KubernetesRelease" => vec![watch(Api::all(client()), by_name, change_of::<KubernetesRelease>)],
             "NodePool" => vec![watch(Api::namespaced(client(), namespace), by_name, change_of::<NodePool>)],
+            "DevMachine" => {
+                vec![watch(Api::namespaced(client(), namespace), by_name, change_of::<DevMachine>)]
+            }
             _ => vec![
                 watch(Api::namespaced(client(), namespace), by_name, change_of::<DevCluster>),
                 watch(

@@ -23,7 +23,7 @@ struct Parts {
     claim: Option<ClusterClaim>,
 }
 
-pub(super) async fn delete(seed: &SeedCluster, args: &DeleteArgs, console: &Console) -> Result<(), Error> {
+pub(crate) async fn delete(seed: &SeedCluster, args: &DeleteArgs, console: &Console) -> Result<(), Error> {
     let seed = &seed.in_own_namespace();
     let timeout = args.clusters.wait.timeout();
     let mut all = find(seed, args, console).await?;

@@ -3,7 +3,7 @@
 mod audit_log;
 mod create;
 pub(super) mod creation;
-mod delete;
+pub(super) mod delete;
 mod describe;
 mod power;
 pub(super) mod preparation;

@@ -1,5 +1,6 @@
 //! The command `contexts`: gives kubectl a context for each cluster.
 
+pub(super) mod kind;
 mod links;
 
 use std::{
@@ -14,7 +15,7 @@ use seedbed_instance::{
     kubeconfig::{self, ClusterAccess, ContextSelection},
 };
 
-pub(super) use self::links::linked_files;
+pub(super) use self::links::{files_of_kind, linked_files};
 use crate::{
     args::ContextsArgs,
     console::Console,
@@ -83,7 +84,10 @@ pub(super) async fn refresh(
     let mut wanted = wanted(seed, console).await?;
     let mut names = wanted.iter().map(|access| access.context.clone()).collect::<Vec<_>>();
     if let Some(instance) = &seed.instance {
-        kubeconfig::write_children(instance, &wanted, current)?;
+        let mut of_kind = kind::update(seed, instance, console).await?;
+        // The clusters in a namespace `kind` have such names too.
+        of_kind.retain(|access| !names.contains(&access.context));
+        kubeconfig::write_children(instance, &[wanted.clone(), of_kind].concat(), current)?;
         wanted.insert(0, kubeconfig::read_seed(instance)?.0);
         names.insert(0, wanted[0].context.clone());
         for name in wanted.iter_mut().map(|access| &mut access.context).chain(&mut select) {

@@ -80,6 +80,19 @@ impl Document {
             .map(|entry| Context { name: text(&entry["name"]), cluster: text(&entry["context"]["cluster"]) })
     }
 
+    /// Returns the name and the field `cluster` of each entry in `clusters`.
+    pub fn clusters(&self) -> impl Iterator<Item = (&str, &Value)> {
+        self.entries("clusters").map(|entry| (text(&entry["name"]), &entry["cluster"]))
+    }
+
+    /// Returns true if a cluster, a user or a context has this name.
+    pub fn has_entry(&self, name: &str) -> bool {
+        ["clusters", "users", "contexts"]
+            .iter()
+            .flat_map(|list| self.entries(list))
+            .any(|entry| entry["name"] == name)
+    }
+
     /// Returns the clusters that have a context.
     pub(super) fn accesses(&self) -> impl Iterator<Item = ClusterAccess> {
         self.entries("contexts").filter_map(|context| {
