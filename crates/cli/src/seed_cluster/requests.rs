@@ -78,6 +78,13 @@ impl SeedCluster {
             Err(error @ kube::Error::Api(_)) if matches!(&error, kube::Error::Api(status) if status.code == 422) => {
                 Err(Error::api(format!("create {name}"), &error))
             }
+            Ok(stored)
+                if dry_run && let Some(field) = dropped_field(&manifest["spec"], &stored.data["spec"]) =>
+            {
+                Err(Error::message(format!(
+                    "cannot create {name}: the seed cluster does not know the field {field}. If it runs an earlier Seedbed version, update it; for an instance, run `kubectl seedbed up`"
+                )))
+            }
             result => result.map(drop).map_err(self.failed(format!("create {name}"))),
         }
     }
@@ -99,5 +106,36 @@ impl SeedCluster {
             Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
             Err(error) => Err(self.failed(format!("delete {} {}", K::kind(&()), object.name_any()))(error)),
         }
+    }
+}
+
+/// Returns a field that the API server has silently removed, because its CRD does not have it.
+fn dropped_field<'a>(sent: &'a Value, stored: &Value) -> Option<&'a str> {
+    match sent {
+        Value::Array(entries) => {
+            entries.iter().enumerate().find_map(|(index, entry)| dropped_field(entry, &stored[index]))
+        }
+        Value::Object(fields) => fields.iter().find_map(|(name, value)| match stored.get(name) {
+            Some(kept) => dropped_field(value, kept),
+            None => (!value.is_null()).then_some(name.as_str()),
+        }),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn older_crd_does_not_turn_a_udp_port_into_a_tcp_port() {
+        let stored = json!({"ports": [{"port": 53}], "deletionPolicy": "Delete"});
+        assert_eq!(
+            dropped_field(&json!({"ports": [{"port": 53, "protocol": "UDP"}]}), &stored),
+            Some("protocol")
+        );
+        assert_eq!(dropped_field(&json!({"ports": [{"port": 53}], "addons": null}), &stored), None);
     }
 }
