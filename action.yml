@@ -3,15 +3,17 @@ name: Seedbed
 description: Gives a job a Kubernetes cluster of its own, and deletes the cluster when the job ends.
 inputs:
   version:
-    description: The Seedbed version to download from the GitHub releases of this Action's repository. Without version and package, the Action uses the kubectl-seedbed on the PATH.
+    description: The Seedbed version to download from the GitHub releases of this Action's repository. Without version and package, the Action uses the kubectl-seedbed on the PATH, or else downloads its own version. A version of kind is ignored.
   package:
     description: The path of the Seedbed tarball, seedbed-VERSION-linux-amd64.tar.gz, to install instead.
   install_only:
     description: With true, the Action only puts the plugin on the PATH. The default is false.
+  as_kind:
+    description: With true, the Action behaves like helm/kind-action. The cluster has kind's names, its context is added to the job's kubeconfig, and later steps find kind on the PATH. The default is true if the Action chooses its version itself or gets a version of kind.
   kubeconfig:
-    description: The path at which the cluster's kubeconfig is written. The file must not exist. The default is a temporary file.
+    description: The path at which the cluster's kubeconfig is written. Without as_kind, the file must not exist, and the default is a temporary file.
   wait:
-    description: How long the Action waits for the cluster before it fails. The default is 15m.
+    description: How long the Action waits for the cluster before it fails. The default is 15m. With as_kind, a short value does not fail the step.
   ignore_failed_clean:
     description: With true, the job does not fail if the cluster cannot be deleted. The default is false.
   cluster_name:
