@@ -73,14 +73,18 @@ impl Job {
         step
     }
 
-    fn run_post_step(&self) {
+    fn post_step(&self) -> CommandLine {
         let mut step = self.later_step();
         for (name, value) in self.values("STATE") {
             step.export(&format!("STATE_{name}"), value);
         }
-        entry_point(&step, "post").run();
+        entry_point(&step, "post")
+    }
+
+    fn run_post_step(&self) {
+        self.post_step().run();
         let kubeconfig = self.value("OUTPUT", "kubeconfig").unwrap();
-        step.check("the kubeconfig is deleted", ensure(!Path::new(&kubeconfig).exists(), &kubeconfig));
+        self.runner.check("the kubeconfig is deleted", ensure(!Path::new(&kubeconfig).exists(), &kubeconfig));
     }
 }
 
@@ -90,19 +94,25 @@ fn entry_point(t: &Terminal, step: &str) -> CommandLine {
     t.command("node").arg(repository_root().join(action["runs"][step].as_str().unwrap()))
 }
 
-pub fn jobs_get_clusters(computer: &mut Computer) {
+/// Returns the terminal of a runner that has the tarball `seedbed.tar`.
+fn runner(computer: &Computer) -> Terminal {
     let mut t = computer.terminal.clone();
     t.check("Node.js is installed", t.command("node --version").output());
     t.unset("SEEDBED_INSTANCE");
     t.unset("SEEDBED_CHECKOUT");
-    let own_kubeconfig = t.write("own-kubeconfig", "# the runner's own");
-    t.export("KUBECONFIG", &own_kubeconfig);
-    t.write("kind.yaml", KIND_CONFIG);
     // The plugin in the checkout would build the operator again.
     t.command("tar --create --file seedbed.tar --transform s,^,bin/, --directory")
         .arg(t.programs().operator.parent().unwrap())
         .words("kubectl-seedbed seedbed-operator")
         .run();
+    t
+}
+
+pub fn jobs_get_clusters(computer: &mut Computer) {
+    let mut t = runner(computer);
+    let own_kubeconfig = t.write("own-kubeconfig", "# the runner's own");
+    t.export("KUBECONFIG", &own_kubeconfig);
+    t.write("kind.yaml", KIND_CONFIG);
 
     let first =
         Job::new(&t, "first", &[("package", "seedbed.tar"), ("config", "kind.yaml"), ("addons", "none")]);
@@ -136,6 +146,26 @@ pub fn jobs_get_clusters(computer: &mut Computer) {
         "the runner's kubeconfig is unchanged",
         t.command("cat").arg(own_kubeconfig).prints("# the runner's own"),
     );
+}
+
+pub fn replaces_the_action_of_kind(computer: &mut Computer) {
+    let mut t = runner(computer);
+    t.export("KUBECONFIG", t.path("of-job"));
+    let job = Job::new(&t, "job", &[("package", "seedbed.tar"), ("as_kind", "true"), ("wait", "1s")]);
+    let instance = job.start_instance(computer);
+    let step = job.later_step();
+    t.check(
+        "a later step finds kind",
+        step.command("kind get nodes --name chart-testing").prints("chart-testing-control-plane"),
+    );
+    t.check(
+        "the job's kubeconfig has the cluster",
+        step.command("kubectl --kubeconfig of-job --context kind-chart-testing get storageclass standard")
+            .output(),
+    );
+    job.post_step().run();
+    t.check("the instance is removed", ensure(!instance.dir().exists(), instance.dir()));
+    t.check("its context is removed", t.command("grep --count chart-testing of-job").refuses("0*"));
 }
 
 fn create_pool(t: &Terminal) {

@@ -120,8 +120,10 @@ fn alone() -> Vec<Case> {
         [Commands, Emulated] "commands: create a cluster, publish its ports, upgrade and delete it" tests [Creation, Deletion, Upgrades, Rollbacks, HostAccess], Instance => commands::cluster_is_created_upgraded_and_deleted;
         [Commands] "commands: load images, and look into a node" tests [Images], Instance => commands::images_and_nodes_are_managed;
         [Commands] "commands: use kind config files, also without an instance" tests [ConfigFiles], Instance => commands::kind_files_work;
+        [Commands] "commands: the plugin replaces kind" tests [KindCommand, ConfigFiles, HostAccess], Instance => commands::kind_command::replaces_kind;
         [Commands] "commands: downloads survive interruptions" tests [Installation], Instance => commands::downloads_survive_interruptions;
         [Commands] "GitHub Action: jobs get a new, an imported and a claimed cluster" tests [Exports, GitHubAction], Nothing => action::jobs_get_clusters;
+        [Commands] "GitHub Action: replaces that of kind" tests [KindCommand, GitHubAction], Nothing => action::replaces_the_action_of_kind;
         [Commands] "pools: claims and test runs get clones of a snapshot" tests [ClusterPools], BareInstance => pools::claims_and_runs_get_clones;
         [Commands] "pools: a killed run expires, and a claim wakes a member" tests [Hibernation, ClusterPools], Instance => pools::killed_run_expires_and_claim_wakes_a_member;
         [Bench] "benchmark: claims of real clusters" tests [], BareInstance => pools::benchmark;

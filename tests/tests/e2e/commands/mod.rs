@@ -4,6 +4,7 @@ mod cluster;
 mod config_files;
 mod downloads;
 mod images;
+pub mod kind_command;
 mod nodes;
 mod ports;
 

@@ -76,6 +76,8 @@ pub enum Feature {
     OwnAddons,
     #[strum(to_string = "Config files of kind and k3d")]
     ConfigFiles,
+    #[strum(to_string = "The command line of kind")]
+    KindCommand,
     #[strum(to_string = "Clusters from Git with Argo CD")]
     GitOps,
     #[strum(to_string = "Prometheus")]
