@@ -690,6 +690,26 @@ spec:
                       rule: >-
                         self.all(key, !(key in ['kubernetes.io/arch', 'kubernetes.io/hostname',
                         'kubernetes.io/os']))
+                  nodeNames:
+                    description: |-
+                      The names of the nodes. The machine whose name ends with `-0` gets the first one, and so on. A node has the name of
+                      its machine if the list is too short, or if another node or a local volume still uses the name. Existing nodes
+                      keep their names.
+                    items:
+                      maxLength: 63
+                      type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be a name of lower-case letters, digits and hyphens that starts and ends
+                          with a letter or digit, such as web-1
+                        rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                      - message: >-
+                          a node name must not end with a hyphen and a number, because the operator gives
+                          such names to other nodes
+                        rule: "!self.matches('-[0-9]+$')"
+                    maxItems: 200
+                    type: array
+                    x-kubernetes-list-type: set
                   nodeTaints:
                     description: |-
                       Taints of the control plane's nodes. If unset, kubeadm's taint keeps workloads away.
@@ -1144,6 +1164,14 @@ spec:
                         cidr(self).masked()
                     - message: "must not overlap 0.0.0.0/8, 127.0.0.1/32, 169.254.0.0/16, 224.0.0.0/3: these ranges are reserved"
                       rule: "!isCIDR(self) || !cidr(self).containsCIDR('0.0.0.0/8') && !cidr('0.0.0.0/8').containsCIDR(self) && !cidr(self).containsCIDR('127.0.0.1/32') && !cidr('127.0.0.1/32').containsCIDR(self) && !cidr(self).containsCIDR('169.254.0.0/16') && !cidr('169.254.0.0/16').containsCIDR(self) && !cidr(self).containsCIDR('224.0.0.0/3') && !cidr('224.0.0.0/3').containsCIDR(self)"
+                  peerGroup:
+                    description: |-
+                      Makes this cluster a peer of all clusters in its namespace that have the same value, as if they listed each other
+                      in `peers`. Changes apply to the running clusters.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
                   peers:
                     description: |-
                       Other clusters on the same host to connect this cluster to. If two clusters list each other, each can reach the
@@ -1217,7 +1245,7 @@ spec:
                 type: boolean
               ports:
                 description: |-
-                  TCP ports of the cluster that are published on your computer. An instance started with `kubectl seedbed up`
+                  Ports of the cluster that are published on your computer. An instance started with `kubectl seedbed up`
                   publishes them automatically; with any other seed cluster, run `kubectl seedbed cluster forward`. Changes apply
                   immediately.
                 items:
@@ -1247,6 +1275,13 @@ spec:
                       maximum: 65535.0
                       minimum: 1.0
                       type: integer
+                    protocol:
+                      description: The protocol of a published port.
+                      enum:
+                      - TCP
+                      - UDP
+                      nullable: true
+                      type: string
                     service:
                       description: |-
                         The Service to forward connections to. It must have the type `LoadBalancer` or `NodePort`, and `port` must be
@@ -1286,7 +1321,7 @@ spec:
                 type: array
                 x-kubernetes-validations:
                 - message: two ports have the same hostPort and address
-                  rule: "self.all(a, self.exists_one(b, b.hostPort == a.hostPort && (has(b.address) ? b.address : '127.0.0.1') == (has(a.address) ? a.address : '127.0.0.1')))"
+                  rule: "self.all(a, self.exists_one(b, b.hostPort == a.hostPort && (has(b.address) ? b.address : '127.0.0.1') == (has(a.address) ? a.address : '127.0.0.1') && (has(b.protocol) && b.protocol == 'UDP') == (has(a.protocol) && a.protocol == 'UDP')))"
               postKubeadmCommands:
                 description: >-
                   Shell commands that run as root on every node after kubeadm. A change replaces
@@ -1773,7 +1808,7 @@ spec:
             string(self.spec.controlPlane.machine.memory).matches('^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]{1,2})?$') &&
             quantity(string(self.spec.controlPlane.machine.memory)) ==
             quantity(string(oldSelf.spec.controlPlane.machine.memory))
-        - message: "spec.network cannot be changed once the control plane is initialized, except for peers: nodes, pods and Services already use its addresses and names, and kubeadm cannot change them"
+        - message: "spec.network cannot be changed once the control plane is initialized, except for peers and peerGroup: nodes, pods and Services already use its addresses and names, and kubeadm cannot change them"
           rule: >-
             has(self.spec.network.podCIDR) == has(oldSelf.spec.network.podCIDR) &&
             (!has(self.spec.network.podCIDR) || self.spec.network.podCIDR ==

@@ -239,6 +239,18 @@ spec:
                 - Connected
                 - Isolated
                 type: string
+              nodeName:
+                description: |-
+                  The name of the node, from `nodeNames` of its `NodePool` or the control plane. Absent if the node got the name of
+                  its machine.
+                maxLength: 63
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be a name of lower-case letters, digits and hyphens that starts and ends
+                    with a letter or digit, such as web-1
+                  rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
               poolRef:
                 description: The `NodePool` of the machine. Absent for the control plane.
                 nullable: true
@@ -721,6 +733,10 @@ spec:
           rule: "!has(self.spec.zone) || has(oldSelf.spec.zone)"
         - message: "spec.zone of a DevMachine cannot be changed: change the zones of its NodePool"
           rule: "!has(oldSelf.spec.zone) || has(self.spec.zone) && self.spec.zone == oldSelf.spec.zone"
+        - message: "spec.nodeName of a DevMachine cannot be added: a node cannot be renamed"
+          rule: "!has(self.spec.nodeName) || has(oldSelf.spec.nodeName)"
+        - message: "spec.nodeName of a DevMachine cannot be changed: a node cannot be renamed"
+          rule: "!has(oldSelf.spec.nodeName) || has(self.spec.nodeName) && self.spec.nodeName == oldSelf.spec.nodeName"
         - message: "spec.source of a DevMachine cannot be added: create a ClusterRestore"
           rule: "!has(self.spec.source) || has(oldSelf.spec.source)"
         - message: "spec.source of a DevMachine cannot be changed: create a ClusterRestore"

@@ -365,6 +365,26 @@ spec:
                   rule: >-
                     self.all(key, !(key in ['kubernetes.io/arch', 'kubernetes.io/hostname',
                     'kubernetes.io/os']))
+              nodeNames:
+                description: |-
+                  The names of the nodes. The machine whose name ends with `-0` gets the first one, and so on. A node has the name of
+                  its machine if the list is too short, or if another node or a local volume still uses the name. Existing nodes
+                  keep their names.
+                items:
+                  maxLength: 63
+                  type: string
+                  x-kubernetes-validations:
+                  - message: >-
+                      must be a name of lower-case letters, digits and hyphens that starts and ends
+                      with a letter or digit, such as web-1
+                    rule: self.matches(r'^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                  - message: >-
+                      a node name must not end with a hyphen and a number, because the operator gives
+                      such names to other nodes
+                    rule: "!self.matches('-[0-9]+$')"
+                maxItems: 200
+                type: array
+                x-kubernetes-list-type: set
               nodeTaints:
                 description: Taints with which the nodes register. A change replaces the machines.
                 items:

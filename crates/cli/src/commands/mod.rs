@@ -80,7 +80,7 @@ pub(crate) async fn run(cli: &Cli, console: &Console) -> Result<ExitCode, Error>
         Command::Node(command) => return node::node(&seed().await?, command, console).await,
         Command::Zone(command) => node::zone(&seed().await?, command, console).await?,
         Command::Image(command) => image::image(&instance, command, console).await?,
-        Command::Kind { arguments } => return Ok(Box::pin(kind::kind(&instance, arguments, console)).await),
+        Command::Kind { arguments } => return Ok(kind::kind(&instance, arguments, console).await),
         Command::Addon(AddonCommand::Load { names }) => addon::load(&instance, names, console).await?,
         Command::Gitops(GitOpsCommand::Init { dir, url }) => gitops::init(dir, url.as_deref(), console)?,
         Command::Host(HostCommand::Setup(args)) => host::setup(args, console)?,

@@ -63,7 +63,9 @@ async fn reconcile(cached: &ClusterSnapshot, ctx: &ControllerContext) -> Result<
         observe::deletion(&snapshot, ctx).await.map(|observed| take::decide_deletion(&observed))
     } else {
         let expired = step == Step::Run(ExpiryEffect::Expire);
-        Box::pin(observe::observe(&snapshot, expired, &mut scope, ctx)).await.map(|observed| take::decide(&observed))
+        Box::pin(observe::observe(&snapshot, expired, &mut scope, ctx))
+            .await
+            .map(|observed| take::decide(&observed))
     };
     let decision = match decision {
         Err(error) if error.is_permanent() => {

@@ -216,6 +216,7 @@ mod tests {
             version: None,
             spec,
             pools: vec![json!({"replicas": 1})],
+            ..Blueprint::default()
         };
         let found =
             with(file, "dev --workers 3 --memory 4Gi --no-default-addons --addon b -p 80:81 --cni Flannel")

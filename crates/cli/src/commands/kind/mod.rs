@@ -40,7 +40,7 @@ pub(super) async fn kind(instance: &Instance, arguments: &[String], stdout: &Con
         }
     };
     let console = Console::new(cli.verbosity > 0).on_standard_error();
-    match run(instance, &cli, stdout, &console).await {
+    match Box::pin(run(instance, &cli, stdout, &console)).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             console.print(&format!("ERROR: {error}"));
@@ -56,7 +56,9 @@ async fn run(instance: &Instance, cli: &KindCli, stdout: &Console, console: &Con
     match &cli.command {
         KindCommand::Version if cli.quiet => stdout.print(VERSION),
         KindCommand::Version => stdout.print(&version()),
-        KindCommand::Create(Create::Cluster(args)) => create::create(instance, args, console).await?,
+        KindCommand::Create(Create::Cluster(args)) => {
+            Box::pin(create::create(instance, args, console)).await?
+        }
         KindCommand::Delete(Delete::Cluster { name, kubeconfig }) => {
             delete(instance, Some(&[name.get()]), kubeconfig.get(), console).await?;
         }
