@@ -104,7 +104,8 @@ fn needs_attention(reason: &str) -> bool {
 }
 
 /// Reasons that can last until the user acts, although the object is not stalled.
-const WAITING_REASONS: [&str; 3] = ["Hibernated", "InsufficientCapacity", "HostUnreachable"];
+const WAITING_REASONS: [&str; 4] =
+    ["Hibernated", "NoHostAvailable", "InsufficientCapacity", "HostUnreachable"];
 
 /// Returns the text for a condition. Returns `None` if it has no information yet, or only repeats that of
 /// another condition or object.
@@ -162,11 +163,12 @@ mod tests {
     }
 
     #[test]
-    fn hibernation_is_shown_as_an_obstacle() {
-        let cluster =
-            state_with("DevCluster", "AddonsReady", "False", "Hibernated", "the cluster is hibernated");
-        let lines = ConditionLog::default().lines_for(&cluster);
-        assert!(lines[0].is_milestone && lines[0].is_obstacle, "{lines:?}");
+    fn hibernation_and_full_hosts_are_shown_as_obstacles() {
+        for reason in ["Hibernated", "NoHostAvailable"] {
+            let cluster = state_with("DevCluster", "InfrastructureReady", "False", reason, "why");
+            let lines = ConditionLog::default().lines_for(&cluster);
+            assert!(lines[0].is_milestone && lines[0].is_obstacle, "{lines:?}");
+        }
     }
 
     #[test]
