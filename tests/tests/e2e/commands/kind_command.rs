@@ -38,6 +38,10 @@ pub fn replaces_kind(computer: &mut Computer) {
     udp_port_is_chosen(t);
     files_reach_the_nodes(t);
     second_cluster_is_a_peer(t);
+    t.seed("delete devmachine kind-workers-0").env("KUBECONFIG", t.instance().kubeconfig()).run();
+    t.wait_for(200, "a replacement has the same name", || {
+        t.command("kubectl get node kind-worker").condition("Ready").prints("True *")
+    });
 
     t.seedbed("snapshot create kind before").run();
     t.seedbed("snapshot restore before").run();

@@ -32,6 +32,10 @@ fn name_nodes(blueprint: &mut Blueprint, name: &KindName) {
     for (pool, number) in blueprint.pools_of_workers.iter().zip(1..) {
         push(&mut blueprint.pools[*pool]["nodeNames"], name.node("worker", number).into());
     }
+    // A replacement can take the name of a node only after that node is gone.
+    for pool in &mut blueprint.pools {
+        pool["strategy"] = json!({"maxSurge": 0, "maxUnavailable": 1});
+    }
 }
 
 fn add_local_registry(blueprint: &mut Blueprint) {
