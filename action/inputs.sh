@@ -93,3 +93,9 @@ check_inputs_without_kind() {
   # A cluster of kind has volumes, and no other add-on. A config file brings the add-ons of its tool.
   [ -n "${input[config]}" ] || : "${input[addons]:=local-path-provisioner}"
 }
+
+# Unlike the inputs of helm/kind-action, which that Action ignores in such cases, these would be mistakes.
+check_inputs_with_kind() {
+  excludes install_only ignore_unsupported addons kubernetes_version pack machines
+  [[ " ${input[addons]} " != *' none '* ]] || invalid addons 'names of add-ons, because a cluster of kind always has volumes'
+}
