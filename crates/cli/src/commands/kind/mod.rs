@@ -57,7 +57,7 @@ async fn run(instance: &Instance, cli: &KindCli, stdout: &Console, console: &Con
         KindCommand::Version if cli.quiet => stdout.print(VERSION),
         KindCommand::Version => stdout.print(&version()),
         KindCommand::Create(Create::Cluster(args)) => {
-            Box::pin(create::create(instance, args, console)).await?
+            Box::pin(create::create(instance, args, console)).await?;
         }
         KindCommand::Delete(Delete::Cluster { name, kubeconfig }) => {
             delete(instance, Some(&[name.get()]), kubeconfig.get(), console).await?;
