@@ -162,14 +162,16 @@ const QUICK: [&str; 4] = [CREATE, DELETE, "snapshot create a good", "snapshot re
 /// Commands that change nothing, or only what the user's own program does.
 const READERS: &str = "doctor, shell, run, status, check, version, completion, cluster list, cluster describe, cluster kubeconfig, \
     cluster audit-log, cluster forward, pool list, upgrade plan, snapshot list, node shell, node logs, node console, image list, release list, release serve, \
-    remote kubeconfig, remote ingress-ca";
+    remote kubeconfig, remote ingress-ca, kind get clusters, kind get nodes, kind get kubeconfig, kind version";
 
 /// Commands that a unit test interrupts, or a case in `pools`, or an end-to-end case in `e2e/commands` or `e2e/snapshots`.
 const ELSEWHERE: &str = "snapshot export, snapshot import, image load, image remove, addon load, release add, release build, \
     gitops init, support-bundle, cluster run";
 
-/// `approve` makes one write that is the same each time. The others change the computer on which the test would run.
-const NOT_INTERRUPTED: &str = "approve, host setup, trust";
+/// `approve` makes one write that is the same each time, and `node copy` and `kind export` write the same files. The other commands of
+/// `kind` call commands that are interrupted under their own names. The rest change the computer on which the test would run.
+const NOT_INTERRUPTED: &str = "approve, host setup, trust, node copy, kind, kind create cluster, kind delete cluster, \
+    kind delete clusters, kind export kubeconfig, kind export logs, kind load docker-image, kind load image-archive";
 
 pub fn cases() -> Vec<Case> {
     let case = |(number, row): (usize, Row)| {
